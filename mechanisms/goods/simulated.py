@@ -115,8 +115,8 @@ def freely(draw: Draw) -> Draw:
 def allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Check a simulated run, and describe each problem found: an inaccurate allocation, an early stop or
-    taxes that cannot be settled.
+    """Check a simulated run, and describe each problem found: an inaccurate allocation, an early stop, or a
+    sum of taxes that is not finite or depends on the order of addition.
     """
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):

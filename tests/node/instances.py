@@ -51,7 +51,9 @@ def erdos_renyi(n: int, p: float, seed: int) -> nx.DiGraph:
 
 
 def one_way_ring(n: int, chords: tuple[tuple[int, int], ...] = ()) -> nx.DiGraph:
-    """Return a directed ring with optional chords, on which an agent's echo takes more than one hop."""
+    """Return a directed ring with optional chords. Unlike on an undirected graph, an agent's message may need
+    several hops to reach the agents that it listens to.
+    """
     graph = nx.DiGraph([(i, (i + 1) % n) for i in range(n)])
     graph.add_edges_from(chords)
     return named(graph)
@@ -122,7 +124,9 @@ class Quadratics:
         return {"family": "quadratic", "theta": self.theta[i].tolist(), "sigma": self.sigma[i].tolist()}
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """Return (x*, lambda*) by solving 2 theta_i x_i + sigma_i = lambda, sum x = c for each good."""
+        """Return the optimal allocation x* of private goods and the clearing prices lambda*. For each good
+        they solve 2 theta_i x_i + sigma_i = lambda and sum x = capacity.
+        """
         n, goods = self.theta.shape
         x, multiplier = np.empty((n, goods)), np.empty(goods)
         for k in range(goods):
@@ -141,7 +145,9 @@ class Quadratics:
 
 @dataclass(frozen=True)
 class Forms:
-    """The non-separable utilities x'H_i x/2 + sigma_i'x, with shapes (N, K, K) and (N, K)."""
+    """The non-separable quadratic utilities x'H_i x/2 + sigma_i'x of N agents over K goods. ``hessian`` has
+    shape (N, K, K) and ``sigma`` has shape (N, K).
+    """
 
     agents: tuple[str, ...]
     hessian: np.ndarray
@@ -156,7 +162,9 @@ class Forms:
         }
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """Return (x*, lambda*) by solving the KKT system H_i x_i + sigma_i = lambda, sum x = c."""
+        """Return the optimal allocation x* of private goods and the clearing prices lambda*. They solve the
+        KKT system H_i x_i + sigma_i = lambda, sum x = capacities.
+        """
         n, goods = self.sigma.shape
         system = np.zeros(((n + 1) * goods, (n + 1) * goods))
         for i in range(n):
@@ -214,8 +222,8 @@ def parts(
 
 @dataclass
 class Transcript:
-    """The log of ``step``: each agent's result or error, last round (from 1), and messages sent and
-    received.
+    """The log of a run by the function ``step``. It holds each agent's result or error, its last round
+    (counted from 1), and the messages that it sent and received.
     """
 
     results: dict[str, Any] = field(default_factory=dict)
@@ -241,7 +249,9 @@ def copied(value: Any) -> Any:
 def step(
     protocols: dict[str, Any], listens: dict[str, tuple[str, ...]], order: list[str], rounds: int = 10_000
 ) -> Transcript:
-    """Step protocols in the given order of agents, logging a copy of each message as it is sent."""
+    """Run the agents' protocols round by round, advancing the agents in the given order. Return a log with a
+    copy of every message.
+    """
     log = Transcript(said={i: [] for i in order}, heard={i: [] for i in order})
     now = {i: next(protocols[i]) for i in order}
     for k in range(1, rounds + 1):

@@ -23,14 +23,18 @@ Profile = dict[str, "Message"]
 
 @dataclass
 class Message:
-    """One agent's message: its demand y and its proxy q of each agent's demand, K numbers each."""
+    """One agent's message: its demand y and its relayed copy q of each agent's demand. Each holds one number
+    per good.
+    """
 
     y: list[Any]
     q: dict[str, list[Any]]
 
     @classmethod
     def read(cls, array: np.ndarray, agents: tuple[str, ...], number: type = float) -> Message:
-        """Convert from vicinal's array layout, in which row 0 is y and row 1 + r is q^r."""
+        """Build a message from vicinal's array layout. Row 0 is the sender's demand, and row 1 + r is its
+        relayed copy of agent r's demand.
+        """
         return cls(
             [number(float(v)) for v in array[0]],
             {r: [number(float(v)) for v in array[1 + k]] for k, r in enumerate(agents)},
@@ -41,7 +45,8 @@ class Message:
 
 
 class Proxied:
-    """Base class of the reference contracts for a whole network.
+    """Base class for independent implementations of all agents' allocation and tax rules, which the tests
+    compare with vicinal's.
 
     With ``printed``, the exponent is 1 instead of g_i, as misprinted in the thesis (erratum E1).
     """
@@ -129,7 +134,7 @@ class Proxied:
         return {i: Message.read(messages[i], self.agents, self.number) for i in self.agents}
 
     def spread(self, y: np.ndarray) -> dict[str, np.ndarray]:
-        """Return message arrays with these demands and accurate proxies."""
+        """Return every agent's message array when the agents demand y and relay all demands accurately."""
         xi = float(self.xi)
         result = {}
         for k, i in enumerate(self.agents):
@@ -139,7 +144,7 @@ class Proxied:
 
 
 class Literal(Proxied):
-    """The reference contract for private goods."""
+    """An independent implementation of the allocation and tax rules for private goods."""
 
     def __init__(
         self,
@@ -168,13 +173,15 @@ class Literal(Proxied):
         return bought + self.squares(i, m)
 
     def nash(self, x: np.ndarray, multiplier: np.ndarray) -> dict[str, np.ndarray]:
-        """Return the equilibrium message arrays in closed form from x* and lambda* (erratum E4)."""
+        """Return every agent's equilibrium message, computed in closed form from the optimal allocation and
+        the clearing prices. The formula includes the correction of thesis erratum E4.
+        """
         count, c = len(self.agents), np.array([float(v) for v in self.c])
         return self.spread((count - 1) / count * (x - c / count) + float(self.delta) * multiplier / count)
 
 
 class LiteralPublic(Proxied):
-    """The reference contract for a public good."""
+    """An independent implementation of the allocation and tax rules for a public good."""
 
     def allocation(self, i: str, m: Profile) -> list[Any]:
         s = self.others(i, m)
@@ -191,7 +198,7 @@ class LiteralPublic(Proxied):
         return paid + self.squares(i, m) + self.delta / 2 * fifth
 
     def nash(self, x: np.ndarray, prices: np.ndarray) -> dict[str, np.ndarray]:
-        """Return the equilibrium message arrays in closed form from x* and mu*."""
+        """Return every agent's equilibrium message, given the optimal level and the personal prices."""
         return self.spread(x + prices / (float(self.delta) * len(self.agents)))
 
 

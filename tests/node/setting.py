@@ -1,4 +1,6 @@
-"""A test instance of a goods contract with full routing tables, and its literal reference implementation."""
+"""A test problem for the private-goods or public-goods mechanism. It pairs vicinal's allocation and tax rules
+with an independent implementation of the same formulas.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +14,17 @@ from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.node.utilities import build
 
-# The rounding tolerance for sums of at most N = 8 decoded proxies, each scaled by xi^-e <= 4.
+# The rounding tolerance for a sum of up to 8 relayed demands, each multiplied by at most 4 to undo its
+# damping.
 ROUNDING = 1e-13
 XI = 0.875
 CAPACITIES = [5.0, -3.0, 2.0]
 
 
 class Setting:
-    """The contracts under test for one instance, with reference versions in floats and in exact fractions."""
+    """One test problem with vicinal's contracts (allocation and tax rules) for all agents. For comparison it
+    also holds independent implementations in floats and in exact fractions.
+    """
 
     def __init__(self, kind, graph, goods, separable, seed=0, xi=XI):
         self.kind, self.graph, self.goods, self.xi = kind, graph, goods, xi
@@ -29,7 +34,8 @@ class Setting:
         self.c = CAPACITIES[:goods] if kind == "private" else [0.0] * goods
         self.routes, self.hears = routes(graph), hears(graph)
         if kind == "private":
-            # Plain best response contracts if delta exceeds N a / 2, where a = 1/h is the largest curvature.
+            # Best response contracts if the price scale delta exceeds N a / 2, where a is the largest inverse
+            # curvature of any utility.
             largest = float((-1 / (2 * self.utilities.theta)).max()) if separable else 2.0
             self.delta = 1.02 * n * largest / 2
             self.contracts = {
@@ -66,7 +72,7 @@ class Setting:
         return self.contracts[i].outcome(messages[i], self.view(i, messages))
 
     def price_size(self, size):
-        """Return the scale of the prices when the decoded demands have magnitude ``size``."""
+        """Return the typical magnitude of prices when the agents' demands have the magnitude ``size``."""
         return size * (len(self.agents) * self.delta if self.kind == "public" else 1.0 / self.delta)
 
     def optimum(self):
@@ -104,8 +110,8 @@ class Setting:
 
 
 def deviations(shape, count, seed=0):
-    """Generate random deviations of size 1e-3 to 30 in the demand y, in one proxy, or in the whole
-    message.
+    """Yield random changes of size 1e-3 to 30 to an agent's message. Each affects the agent's demand, one
+    relayed demand, or the whole message.
     """
     rng = np.random.default_rng([seed, 2])
     for k in range(count):

@@ -15,7 +15,9 @@ import numpy as np
 
 @dataclass
 class Message:
-    """One agent's message: its demand y, and sums n and echoes q by neighbour, each of shape (K,)."""
+    """One agent's message: its demand y, the total demand n in each neighbour's subtree, and copies q of
+    neighbours' demands. Each value has one entry per good.
+    """
 
     y: np.ndarray
     n: dict[str, np.ndarray] = field(default_factory=dict)
@@ -35,7 +37,8 @@ def spanning_tree(graph: nx.DiGraph) -> nx.Graph:
 
 
 class Literal:
-    """The reference contract of a whole network, in the variant "plain", "weighted", "anchored" or "public".
+    """An independent implementation of the summary mechanism's allocation and tax rules for all agents. The
+    variant is "plain", "weighted", "anchored" or "public".
 
     Args:
         tree: undirected.
@@ -131,7 +134,9 @@ class Literal:
         }
 
     def array(self, i, message):
-        """Convert a message to vicinal's array layout: the demand, then the sums, then the echoes."""
+        """Convert a message to vicinal's array layout: the agent's demand, then its sums of demands over
+        subtrees, then its copies of neighbours' demands.
+        """
         rows = [message.n[j] for j in self.neighbours[i]] + [message.q[j] for j in self.carried[i]]
         return np.array([message.y, *rows])
 
@@ -149,7 +154,9 @@ class Literal:
     # -- the norm ------------------------------------------------------------------------------------------
 
     def norm_weights(self, i, kappa):
-        """Return the norm weights of agent i's demand, sums and echoes, for a single good."""
+        """Return the weights that the weighted maximum norm gives to agent i's demand, its subtree sums and
+        its copies of neighbours' demands, for a single good.
+        """
         w = {r: 1.0 if self.variant == "plain" else float(self.w[r][0]) for r in self.agents}
         d = nx.single_source_shortest_path_length(self.tree, i)
         return (

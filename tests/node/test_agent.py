@@ -1,4 +1,6 @@
-"""Tests of the driver in rounds mode, with scripted messages and over a faulty virtual network."""
+"""Tests of ``Agent``, which runs a protocol over the network, in synchronous mode. They use scripted messages
+or a virtual network with faults.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from vicinal.node.protocol.errors import AgentError, ContractMismatch, Duplicate
 from vicinal.runner.testing import Network, parts_of
 
 RING = both_ways([("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")])
-CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]  # directed
+CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]  # these edges are one-way
 
 
 def whisper(part, resume=None, rounds=6):
@@ -74,7 +76,7 @@ def test_results_equal_lockstep_bit_for_bit_under_loss_duplication_and_reorderin
     ],
 )
 def test_an_agent_that_has_finished_does_not_leave_a_neighbour_behind_that_still_speaks(seed, loss, edges):
-    # With these seeds every copy of a last message is lost for ten seconds.
+    # With these seeds, an agent's final message and all its retransmissions are lost for ten seconds.
     net = Network(parts_of(edges, directed=True), mix, seed, durable=False, fate=lossy(loss))
     net.run(limit=2e3)
     net.assert_equals_lockstep()
@@ -99,7 +101,8 @@ def test_a_clean_network_needs_no_copies_and_one_message_a_link_and_round(virtua
 
 def test_on_a_directed_edge_contents_travel_one_way_and_pulses_the_other(virtual_network):
     edges = [("a", "b"), ("b", "c"), ("c", "a")]
-    # Use short delays to avoid retransmissions, which would also appear on the direct topics.
+    # Use short delays to avoid retransmissions, which would appear on the agent-to-agent topics watched
+    # below.
     net = virtual_network(edges, mix, directed=True, fate=uniform_delay(0.001, 0.002))
     seen = []
     spy = net.client("spy", lambda topic, payload: seen.append((topic, codec.decode(payload).body)))
@@ -453,9 +456,11 @@ def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     earlier.agent.hello()
     (_, own, _) = earlier.out[-1]
     wire.agent.hello()
-    wire.agent.receive_status("b", own)  # its own old status must not count as an impostor
+    # The agent must not take its own status from the earlier launch for another agent with the same id.
+    wire.agent.receive_status("b", own)
     stale = status.sealed(wire.digest, "one")
-    # the launch id is checked before the rules
+    # The launch id is checked first, so this status is dropped instead of being reported as a mismatch of
+    # rules.
     wire.agent.receive_status("a", wire.status("theirs", "up", stale))
     assert wire.agent.rejected == {"foreign-run": 2}
     assert not wire.agent.neighbours.greeted

@@ -1,4 +1,6 @@
-"""Tests of the agreement on contract parameters: identical values, choice of norm, and unproved settings."""
+"""Test that all agents agree on the same mechanism parameters and choose the right norm, and test settings in
+which convergence is not proved.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +61,7 @@ def test_everybody_agrees_on_the_true_bound_of_a_public_good(name, mode):
         float(literal_row(route, Fraction(first.xi), Fraction(first.delta), own[i]))
         for i, route in routes(graph).items()
     ]
-    # The certified bound must hold for the actual utilities.
+    # The agreed contraction bound must be at least the Jacobian row sums for the agents' actual utilities.
     assert max(first.xi, *rows) <= first.bound * (1 + 1e-12)
     if mode == "tuned":
         assert first.delta == public_contraction.tuned_delta(n, float(max(own.values())))
@@ -130,7 +132,7 @@ def test_with_unguaranteed_the_same_agents_play_and_know_that_nothing_is_proved(
     assert not first.guaranteed
     assert first.bound >= 1
     assert first.norm == BLOCK_NORM
-    # xi is chosen as if the utilities were separable.
+    # No damping xi gives a contraction here, so the agents choose the one that suits separable utilities.
     network = routes(graph)
     spans = {i: private_contraction.curvature_range(utilities[i].curvature) for i in network}
     eps = min(private_contraction.best_eps(network[i], first.delta, *spans[i]) for i in network)
@@ -167,7 +169,9 @@ def test_a_xi_by_which_nothing_can_be_decoded_is_refused(xi):
 
 
 def test_no_eta_is_too_large_for_the_proof_to_end():
-    """At eps = 2^-60, xi rounds to 1, and all agents raise NoGuarantee in the same round."""
+    """Test that the parameter search ends even for a huge curvature bound eta. It halves 1 - xi until the
+    damping xi rounds to 1, and all agents then raise NoGuarantee in the same round.
+    """
     graph = tree(7)
     rules = {"mechanism": "public-goods", "parameters": "proof", "eta": 1e10}
     log = step(agreeing(graph, rules, utilities_of(thesis(graph, 0))), hears(graph), sorted(graph))

@@ -84,7 +84,9 @@ class Simulation:
         self.y, self.q = np.zeros((n, len(capacities))), np.zeros((n, n, len(capacities)))
 
     def read(self):
-        """Return the received proxies, the decoded sums S_i and the decoded echoes Z_i^i."""
+        """Return three arrays over all agents: the relayed demands that each receives, its decoded sum of the
+        others' demands, and its own demand as relayed back to it.
+        """
         said = self.q[self.hop, self.itself[None, :]]
         z = said * self.decode[:, :, None]
         own = z[self.itself, self.itself]
@@ -120,12 +122,16 @@ class Simulation:
 
 
 class PublicSimulation(Simulation):
-    """The simulation for a public good: y_i solves (grad v_i(x_i) - p_i)/N + delta xi^2 (Z_i^i - y_i) = 0."""
+    """An array simulation of best-response play for a public good.
+
+    Each demand y_i solves (grad v_i(x_i) - p_i)/N + delta xi^2 (Z_i^i - y_i) = 0.
+    """
 
     def demands(self, others, own):
         n, anchor = self.n, self.delta * self.xi**2
         price = self.delta * ((n - 1) * own - others)
-        # grad v_i at x_i = (y_i + S_i)/N is 2 theta (y_i + S_i)/N + sigma.
+        # Solve the first-order condition for the demand y_i. It is linear, because the marginal value is 2
+        # theta (y_i + others)/N + sigma.
         slope = 2 * self.theta / n**2 - anchor
         return -((2 * self.theta * others / n + self.sigma - price) / n + anchor * own) / slope
 
@@ -153,7 +159,9 @@ def largest_error(results, utilities, contract):
 
 
 def check(graph, utilities, contract):
-    """Run the agents and assert the accuracy, their agreement on parameters, and the stop round."""
+    """Run the agents and assert that they reach the optimum within the tolerance, agree on the parameters,
+    and stop in the round that an independent simulation predicts.
+    """
     stopping, private = contract["stopping"], contract["mechanism"] == "private-goods"
     n = len(graph)
     got = allocated(graph, utilities, contract)
@@ -179,8 +187,8 @@ def check(graph, utilities, contract):
     threshold = stopping["tolerance"] * scale * (1 - one.bound) / simulation.amplification()
     assert max(r.residual for r in results.values()) <= threshold * (1 + 1e-9)
     first = simulation.rounds_to(threshold)
-    # The counters stop 2 D rounds after all agents first converge. An exact comparison is safe: thresholds
-    # are at least 1e-10, a thousand times the rounding error, and no instance is borderline.
+    # The agents stop 2 * diameter rounds after all have first converged. Comparing round counts exactly is
+    # safe: thresholds are at least 1e-10, a thousand times the rounding error, and no instance is borderline.
     assert one.play_rounds == first + 2 * one.diameter
     x = simulation.allocation()
     for k, i in enumerate(sorted(results)):
@@ -267,14 +275,17 @@ def test_public_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(DIRECTED, utilities, public(tolerance=1e-8)).results
     x, prices = utilities.public_optimum()
     for k, i in enumerate(sorted(DIRECTED)):
-        # At the equilibrium p = grad v. The price error is at most delta N times the error of a demand.
+        # At the equilibrium each agent's price equals its marginal value. The price error is at most delta N
+        # times the error of a demand.
         assert got[i].price[0] == pytest.approx(float(prices[k, 0]), rel=0, abs=1e-5)
         assert got[i].tax == pytest.approx(float(prices[k, 0] * x[0]), rel=0, abs=1e-4)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
 
 
 def rounds_of_the_thesis(seed, name, parameters):
-    """Count the rounds that the array simulation needs for |m - m~|_2 <= 1e-3, with 31 agents and c = 0."""
+    """Count the rounds until the simulated messages are within 1e-3 of the equilibrium in the 2-norm. As in
+    the thesis, there are 31 agents and the capacity is 0.
+    """
     graph = tree(31) if name == "tree" else erdos_renyi(31, 0.3, seed)
     utilities, network = thesis(graph, seed), list(routes(graph).values())
     if parameters == "proof":
@@ -320,9 +331,11 @@ def test_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(SMALL, utilities, rules(tolerance=1e-8, capacities=(10.0,))).results
     x, multiplier = utilities.optimum([10.0])
     for k, i in enumerate(sorted(SMALL)):
-        # At a best response p = grad v, so the price error is at most eta times the share's, 1e-8 * 10/7.
+        # At a best response the price equals the marginal value. Its error is thus at most the curvature
+        # bound eta times the share's error of 1e-8 * 10/7.
         assert got[i].price[0] == pytest.approx(float(multiplier[0]), rel=0, abs=1e-6)
-        # The tax is p (x - c/N) plus squared residuals, which are negligible.
+        # The tax is the cost of the amount above an equal share, plus squared penalties that are negligible
+        # here.
         tax = float(multiplier[0] * (x[k, 0] - 10.0 / 7))
         assert got[i].tax == pytest.approx(tax, rel=0, abs=1e-5)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
@@ -358,7 +371,9 @@ def test_order_of_stepping_changes_no_bit(graph):
 
 
 def test_relabelling_the_agents_changes_nothing_but_the_labels():
-    """An odd ring has no ties between routes, so ids affect only rounding."""
+    """Test that rotating the utilities around a ring rotates the results. An odd ring has no ties between
+    shortest paths, so the agents' ids affect only rounding.
+    """
     graph = ring(5)
     utilities = thesis(graph, 1)
     one = allocated(graph, utilities, rules()).results
@@ -385,7 +400,7 @@ def test_max_rounds_ends_play_unsatisfied_everywhere():
 
 
 def test_messages_of_play_have_the_size_of_the_spec():
-    """Every message of play has exactly (N+1) K numbers."""
+    """Test that every best-response message has exactly (N+1) K numbers, for N agents and K goods."""
     graph, goods = ring(5), 2
     all_parts = parts(graph, thesis(graph, 1, goods), rules(capacities=(5.0, 6.0)))
     log = step({i: allocate(all_parts[i]) for i in graph}, hears(graph), sorted(graph), rounds=5000)
@@ -402,7 +417,7 @@ def arrays_in(body):
 
 
 def test_utilities_are_not_in_any_message():
-    """No message contains the value of any agent's sigma or theta."""
+    """Test that no message contains a coefficient (sigma or theta) of any agent's private utility."""
     graph = ring(5)
     utilities = thesis(graph, 1)
     private = {float(v) for v in np.concatenate([utilities.theta.ravel(), utilities.sigma.ravel()])}
@@ -441,7 +456,8 @@ def test_accepts_is_set_in_every_round_and_accepts_what_is_said():
             except StopIteration:
                 continue
         now = later
-    assert len(kinds) >= 3  # at least discovery, agreement and play
+    # Network discovery, the agreement on parameters and play each have their own kind of message.
+    assert len(kinds) >= 3
 
 
 # Bad values ---------------------------------------------------------------------------------------------

@@ -33,7 +33,9 @@ def test_a_neighbour_that_asks_is_answered_at_once_and_again_after_a_pause_only(
     wire = Wire()
     wire.start()
     wire.again("a", 0, asks=True)
-    answer = [("a", [0], False)] * AT_ONCE  # a retransmission arrived first, which indicates loss
+    # The retransmission arrived before the original message, which indicates loss. Expect several copies in
+    # reply.
+    answer = [("a", [0], False)] * AT_ONCE
     assert wire.copies() == answer
     wire.again("a", 0, asks=True)
     assert wire.copies() == answer

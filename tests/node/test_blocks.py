@@ -1,4 +1,6 @@
-"""Tests that vectorised protocols and host groups give the same bits as agents that run individually."""
+"""Test that agents get bit-identical results whether they run individually, in vectorised form, or in groups
+that share a host process.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +88,9 @@ GAMES = {
 
 @pytest.fixture(autouse=True)
 def arrays_of_few(monkeypatch):
-    """Lower the size limit for vectorising, so that only two of three hosts sharing 23 nodes reach it."""
+    """Vectorise the trading protocol from 8 nodes per process. When three processes share 23 nodes, two then
+    use the vectorised code and one does not.
+    """
     monkeypatch.setattr("vicinal.mechanisms.trading.arrays.block.FEWEST", 8)
 
 
@@ -108,7 +112,7 @@ def body_of(say):
 
 
 def heard(says):
-    """Return a round's messages and records in a form that compares bit for bit."""
+    """Return the agents' messages and recorded values of one round as strings that compare bit for bit."""
     return {i: repr((say.kind, body_of(say), say.to, say.record)) for i, say in says.items()}
 
 
@@ -127,7 +131,9 @@ def test_arrays_over_all_agents_say_measure_and_return_the_bits_of_agents_one_by
 
 
 def hosts_of(parts, shares, there=None):
-    """Return each host's protocol and in-neighbours. Hosts missing from ``there`` have already left."""
+    """Return the protocol and in-neighbours of each host, a process that runs one group of agents from
+    ``shares``. If ``there`` is given, hosts that it does not list have already left.
+    """
     names = [f"host-{k}" for k in range(len(shares))]
     home = {i: name for name, share in zip(names, shares, strict=True) for i in share}
     there = there or names
@@ -149,7 +155,7 @@ def hosts_of(parts, shares, there=None):
 
 
 def said_soundly(round_, says):
-    """Assert that every host's validators accept the other hosts' messages."""
+    """Assert that each host, which runs a group of agents, accepts the other hosts' messages as valid."""
     for (host, say), (other, theirs) in permutations(says.items(), 2):
         assert say.accepts(theirs.body, other)
         assert host not in theirs.to or say.accepts_told(theirs.to[host], other)

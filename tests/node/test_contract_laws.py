@@ -1,4 +1,5 @@
-"""Tests of the properties of both full-table contracts against the reference formulas in ``literal``.
+"""Tests of the allocation and tax rules for private and public goods against the independent formulas in the
+module ``literal``.
 
 Properties specific to private goods are in ``test_private_goods_contract``.
 """
@@ -62,12 +63,14 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
         reply = setting.respond(i, messages)
         for at in np.ndindex(reply.shape):
             up, down = reply.copy(), reply.copy()
-            # u_i is quadratic, so any step gives the exact gradient. A power of two keeps the sums exact.
+            # The payoff is quadratic, so a central difference of any step gives the exact gradient. A power
+            # of two keeps the sums exact.
             up[at] += 1024.0
             down[at] -= 1024.0
             width = EXACT(up[at]) - EXACT(down[at])
             slope = setting.exact.utility_of(i, up, profile) - setting.exact.utility_of(i, down, profile)
-            # The tolerance is the curvature (at most 27) times the rounding of steps and entries near 1e4.
+            # The tolerance is the payoff's curvature (at most 27) times the rounding error of message entries
+            # near 1e4.
             assert abs(float(slope / width)) <= 1e-9
 
 
@@ -191,7 +194,9 @@ def rest_point(contracts, listens, rounds=6000):
 
 @pytest.mark.parametrize(("kind", "off"), [("private", 1e-5), ("public", 1e-3)])
 def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed_graph(kind, off):
-    """Thesis (4.16b), (4.26a) and (4.26b) divide the echo by xi, although it has travelled g_i hops."""
+    """Test that a misprint in the thesis gives a suboptimal outcome. Equations (4.16b), (4.26a) and (4.26b)
+    undo one hop of damping on an agent's returned demand, although it has travelled g_i hops.
+    """
     setting = Setting(kind, one_way_ring(6, ((0, 2), (3, 0))), 1, True, xi=0.99)
     assert max(route.echo for route in setting.routes.values()) >= 3
     x, _ = setting.optimum()

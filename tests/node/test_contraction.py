@@ -66,7 +66,9 @@ class Joint:
 
 
 def literal_rows(graph, xi, delta, a):
-    """Return each agent's weight sum S_i and Jacobian row sum L_i(a), in exact arithmetic."""
+    """Return, for each agent, exact values to compare with ``weight_sum`` and ``row_sum``. The latter is the
+    Jacobian row sum of the agent's best-response demand at the inverse curvature a.
+    """
     xi, delta, a = Fraction(xi), Fraction(delta), Fraction(a)
     n, result = len(graph), {}
     for i, route in routes(graph).items():
@@ -80,7 +82,7 @@ def literal_rows(graph, xi, delta, a):
 def joint(request):
     graph = GRAPHS[request.param]
     utilities = thesis(graph, seed=1)
-    # This delta is 1.4 times the smallest one at which best response can contract.
+    # Choose a price scale delta 1.4 times as large as the smallest at which best response can contract.
     delta = float(1.4 * len(graph) * (-1 / (2 * utilities.theta)).max() / 2)
     return Joint(graph, utilities, 0.9, delta), utilities, delta
 
@@ -88,7 +90,7 @@ def joint(request):
 def test_rows_of_the_jacobian_sum_to_the_formula(joint):
     beta, utilities, delta = joint
     eps = 1 - 0.9
-    # Jacobian entries are differences of replies of size up to 1e2, with rounding errors of 1e-14.
+    # Jacobian entries are differences of best responses of size up to 1e2, with rounding errors of 1e-14.
     sums = np.abs(beta.jacobian()).sum(axis=1).reshape(beta.n, beta.n + 1)
     for k, i in enumerate(beta.agents):
         a = float(-1 / (2 * utilities.theta[k, 0]))
@@ -110,7 +112,7 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(joint):
     beta, utilities, _ = joint
     a = -1 / (2 * utilities.theta[:, 0])
     delta = tuned_delta(beta.n, a.max())
-    # As with tuned parameters, each agent's row bound uses only that agent's curvature.
+    # Compute each agent's contraction bound from its own curvature only, as parameters = "tuned" does.
     own = {i: (a[k], a[k]) for k, i in enumerate(beta.agents)}
     eps = min(best_eps(beta.routes[i], delta, *own[i]) for i in beta.agents)
     bound = max(1 - eps, *(row_bound(beta.routes[i], eps, delta, *own[i]) for i in beta.agents))
@@ -121,7 +123,7 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(joint):
         one = rng.normal(0, 10 ** rng.uniform(-1, 3), tuned.size)
         other = one + rng.choice([-1.0, 1.0], tuned.size) * 10 ** rng.uniform(-2, 3)
         before, after = np.abs(one - other).max(), np.abs(tuned(one) - tuned(other)).max()
-        # Allow for rounding in the replies, which are as large as the messages.
+        # Allow for rounding errors in the best responses, which grow with the size of the messages.
         assert after <= bound * before + 1e-13 * (np.abs(one).max() + np.abs(other).max() + 1e3)
 
 
@@ -152,7 +154,8 @@ def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(na
         trajectories.append(np.array(trajectory))
     size = np.abs(trajectories[0]).max()
     for other in trajectories[1:]:
-        # Allow for forty rounds of rounding, each amplified by xi^-d <= 2.
+        # Allow for the rounding errors of forty rounds. Undoing the damping of relayed demands at most
+        # doubles each.
         np.testing.assert_allclose(other, trajectories[0], rtol=0, atol=1e-12 * size)
 
 
@@ -164,7 +167,8 @@ def test_weights_and_rows_are_the_exact_ones(graph, eps, a, delta):
     for i, route in routes(graph).items():
         s, row = exact[i]
         assert weight_sum(route, eps) == pytest.approx(float(s), rel=1e-12)
-        # S_i - (N-1) is of order eps, so this relative accuracy shows that there is no cancellation.
+        # The excess is of order eps, so this relative accuracy shows that it is computed without
+        # cancellation.
         assert excess(route, eps) == pytest.approx(float(s - (n - 1)), rel=1e-10)
         assert row_sum(route, eps, delta, a) == pytest.approx(float(row), rel=1e-12)
 
@@ -208,7 +212,8 @@ def test_at_the_best_eps_the_bound_is_xi_and_no_other_eps_gives_less(graph, a):
     def bound(e):
         return max(1 - e, *(row_bound(route, e, delta, low, high) for route in network))
 
-    # The tolerance is relative to eps, because the bound's distance from 1 determines the speed.
+    # The contraction bound is 1 - eps, and eps determines the speed of convergence. So the tolerance is
+    # relative to eps.
     assert bound(eps) == pytest.approx(1 - eps, rel=0, abs=1e-9 * eps + 1e-15)
     for factor in (0.5, 0.9, 0.999, 1.001, 1.1, 2.0):
         if eps * factor < 1:
@@ -221,7 +226,8 @@ def test_no_guarantee_below_half_n_times_the_largest_curvature(graph, a, factor)
     low, high = a
     delta = factor * len(graph) * high / 2
     for route in routes(graph).values():
-        # At eps = 0 the row is (N-1)|1/(N-1) - a/delta| + a/delta = N a/delta - 1 > 1.
+        # Even without damping (eps = 0), the Jacobian row sum exceeds 1: (N-1)|1/(N-1) - a/delta| + a/delta =
+        # N a/delta - 1.
         assert best_eps(route, delta, low, high) == 0.0
 
 
@@ -247,7 +253,9 @@ def test_range_of_inverse_curvature_covers_all_goods():
 
 
 def procedure(graph, eta):
-    """Return (eps, delta) by the procedure of the convergence proof, in exact fractions."""
+    """Return (eps, delta) as the thesis' convergence proof chooses them, using exact fractions. The damping
+    is xi = 1 - eps, and delta is the price scale.
+    """
     eps, n = Fraction(3, 4), len(graph)
     while True:
         xi = 1 - eps
@@ -300,7 +308,9 @@ def test_proof_parameters_contract(graph, eta):
 
 @dataclass(frozen=True)
 class Curved:
-    """A stub utility with only the data that the agreement needs: bounds on a = -1/v'' for one good."""
+    """A stub utility for one good, with only the data that agents need to agree on parameters: bounds on the
+    inverse curvature a = -1/v''.
+    """
 
     a: tuple[float, float]
     goods: int = 1
@@ -340,7 +350,7 @@ def test_everybody_agrees_on_the_same_bits_and_on_the_true_bound(name, mode):
     assert 0 < first.bound < 1
     s = {i: row for i, (row, _) in literal_rows(graph, first.xi, 1, 1).items()}
     assert first.weight_sum == pytest.approx(float(max(s.values())), rel=1e-12)
-    # The certified bound must hold for the actual utilities.
+    # The agreed contraction bound must be at least the Jacobian row sums for the agents' actual utilities.
     rows = [float(literal_rows(graph, first.xi, first.delta, own[i][0])[i][1]) for i in network]
     assert max(first.xi, *rows) <= first.bound * (1 + 1e-12)
     if mode == "tuned":
@@ -363,7 +373,9 @@ def test_everybody_agrees_on_the_same_bits_and_on_the_true_bound(name, mode):
 
 @pytest.mark.parametrize("mode", ["eta", "proof", "explicit"])
 def test_public_modes_do_not_depend_on_private_curvature(mode):
-    """In these modes xi and delta are functions of the graph and eta alone."""
+    """Test that different private utilities give the same xi and delta when these parameters are chosen from
+    public data: the graph and the curvature bound eta.
+    """
     graph = GRAPHS["er"]
     contract = {"parameters": mode, "eta": ETA}
     if mode == "explicit":
@@ -376,7 +388,8 @@ def test_public_modes_do_not_depend_on_private_curvature(mode):
 def test_all_refuse_in_the_same_round_if_there_is_no_guarantee(name):
     graph = GRAPHS[name]
     own = own_ranges(graph)
-    # This delta is too small only for the flattest utility. The other agents must learn that by flooding.
+    # This price scale is too small only for the agent with the flattest utility. The other agents must learn
+    # from flooded messages that convergence is not guaranteed.
     delta = 0.45 * len(graph) * max(high for _, high in own.values())
     contract = {"parameters": "explicit", "eta": ETA, "xi": 0.9999, "delta": delta}
     log = step(agreeing(graph, contract, own), hears(graph), sorted(graph))
@@ -405,7 +418,7 @@ def test_unknown_mode_is_named():
 
 @pytest.mark.parametrize("own", [(0.01, 0.5), (0.5, 30.0)])
 def test_curvature_outside_the_public_range_is_named(own):
-    # The error message may show either a or the curvature 1/a.
+    # The error message may show either the inverse curvature a or the curvature 1/a.
     outside = next(a for a in own if not 1 / ETA < a < ETA)
     refused({"parameters": "tuned", "eta": ETA}, own, text=f"{outside:.3g}|{1 / outside:.3g}")
 

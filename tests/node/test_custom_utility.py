@@ -26,7 +26,8 @@ def test_lists_of_numbers_reach_the_class_as_arrays_and_the_rest_as_it_is():
     assert utility._user.sigma.dtype == np.float64
     assert (utility._user.low, utility._user.gap) == (0.25, 1)
     rows = [[1.0, 0.5], [-0.5]]
-    with pytest.raises(ValueError, match="inhomogeneous"):  # the ragged list reaches the class, which raises
+    # The ragged list is passed on to the user's class, whose constructor raises the error.
+    with pytest.raises(ValueError, match="inhomogeneous"):
         build(spec("Coupled", 2, sigma=[1.0, 2.0], rows=rows))
     assert [bound.tolist() for bound in utility.curvature] == [[0.25, 0.25], [1.25, 1.25]]
 
@@ -158,7 +159,8 @@ def test_a_curvature_that_leaves_its_bounds_along_a_diagonal_only_is_noticed():
 
 @pytest.mark.parametrize(("press", "seen"), [(0.8, 2.6), (-0.3, 0.4)])
 def test_a_curvature_is_looked_at_from_all_sides_even_if_the_search_takes_no_step(press, seen):
-    # Along both axes the curvature is 1 + press, within the bounds; along the diagonal it is 1 + 2 press.
+    # Along both axes the curvature is 1 + press, within the declared bounds. Only along the diagonal, where
+    # it is 1 + 2 press, does it violate them.
     utility = build(spec("BrokenPairKnown", 2, sigma=6.0, press=press))
     with pytest.raises(CurvatureLeft) as caught:
         utility.demand(utility.gradient(np.array([4.0, 4.0])))
@@ -249,7 +251,9 @@ def test_the_solver_takes_few_evaluations_over_a_wide_range():
 
 
 def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width():
-    """The utilities s.x - low |x|^2/2 - sum_r w log cosh(r.x - c) bend at random positions and widths."""
+    """Test gradient inversion on non-separable utilities whose curvature changes at random positions and over
+    random widths. They have the form s.x - low |x|^2/2 - sum_r w log cosh(r.x - c).
+    """
     rng = np.random.default_rng(5)
     solved = 0
     while solved < 150:
@@ -267,7 +271,7 @@ def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width(
 
         high = low + np.linalg.eigvalsh(rows.T @ (w[:, None] * rows))[-1]
         if high / low > 1e6:
-            continue  # outside the supported range, (1/eta, eta) with eta = 1000
+            continue  # Skip utilities whose curvatures span more than the supported range, 1/1000 to 1000.
         price, ridge = rng.normal(0, 10 ** rng.uniform(-3, 4), k), np.full(k, rng.choice([0.0, 3.0]))
         x = invert(gradient, price, ridge, (low, high), np.zeros(k), 1e-12 * (1 + np.abs(price)))
         size = np.abs(price) + np.abs(gradient(x)) + (high + ridge) * np.abs(x).sum()

@@ -1,4 +1,6 @@
-"""An agent that restarts with edited inputs must not replay its store."""
+"""Test that an agent that restarts with edited inputs does not resume from the state that it saved
+earlier.
+"""
 
 import sys
 from contextlib import ExitStack, closing
@@ -14,7 +16,7 @@ from vicinal.node.protocol import AgentConfig
 from vicinal.runner.testing import Network
 from vicinal.topologies.from_python import load
 
-# The files of a store as version 0.1 wrote them.
+# An agent's crash-recovery files as version 0.1 wrote them, in hexadecimal.
 FORMAT_2 = {
     "log": "04000000e935f2e29302014008000000b265ee5591c4056865617264",
     "snapshot": "18000000ff4c13229302a572756e2f61970140c4057374617465c0c09091a163",

@@ -68,7 +68,7 @@ def test_the_private_optimum_is_that_of_a_convex_solver(mix, k, seed):
     n, c = len(utilities), np.array([14.0, -3.0])[:k]
     got = PrivateGoodsProblem(c.tolist(), utilities).optimum()
 
-    # The last agent gets the remaining capacity, which eliminates the constraint.
+    # The last agent gets the capacity that the others leave, so the solver needs no capacity constraint.
     def rows(flat):
         x = flat.reshape(n - 1, k)
         return [*x, c - x.sum(axis=0)]
@@ -99,7 +99,7 @@ def test_the_private_optimum_meets_its_conditions_to_rounding(mix, k, seed):
     x = np.array([got.allocation[i] for i in utilities])
     exact = not any(
         isinstance(u, Custom) for u in utilities.values()
-    )  # custom utilities are inverted only to 1e-12 (1 + |price|)
+    )  # the demands of user-defined utilities are solved only to 1e-12 (1 + |price|)
     assert np.abs(x.sum(axis=0) - c).max() <= (64 * EPS * np.abs(x).sum() if exact else 1e-10)
     for agent, utility in utilities.items():
         off = np.abs(utility.gradient(got.allocation[agent]) - got.multiplier)

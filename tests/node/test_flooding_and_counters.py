@@ -1,4 +1,6 @@
-"""Tests of extremum flooding, the counter stopping rule, and resuming from snapshots."""
+"""Tests of flooding minima and maxima, of the stopping rule that counts converged rounds, and of resuming
+protocols from snapshots.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +92,9 @@ def test_flooding_does_not_accept_malformed_bodies():
 
 
 def scripted(schedule):
-    """Report convergence according to a schedule, and in every round after the schedule ends."""
+    """Run a protocol that claims to have converged in round k if ``schedule[k]`` is true, and in every round
+    after the schedule ends.
+    """
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=schedule[k] if k < len(schedule) else True, snapshot=k)
@@ -100,8 +104,8 @@ def scripted(schedule):
 
 
 def stops(graph, schedules, bound):
-    """Run the stopping rule, and return the stopping round (from 0) and the decision that all
-    agents share.
+    """Run the stopping rule for agents that converge according to ``schedules``. Return the round in which
+    they stop (counted from 0) and the stop decision, which all agents share.
     """
     log = step(
         {
@@ -145,7 +149,7 @@ schedule = st.lists(st.booleans(), max_size=12)
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_all_stop_in_the_round_that_the_definition_gives(data, graph, factor):
     bound = factor * diameter(graph)
-    # Bias the schedules towards convergence, so that temporary global convergence also occurs.
+    # Make most entries of the schedules True, so that sometimes all agents converge and one later relapses.
     likely = st.lists(st.integers(0, 5).map(bool), max_size=12)
     schedules = {i: data.draw(st.one_of(schedule, likely)) for i in sorted(graph)}
     k, verdict = stops(graph, schedules, bound)
@@ -187,13 +191,16 @@ def test_satisfaction_lost_after_the_announcement_does_not_reopen_the_run():
     """An agent whose residual grows again after the stop was announced still stops."""
     graph = tree(7)
     d = diameter(graph)
-    # All agents report convergence up to round d, when a counter reaches d + 1, and never afterwards.
+    # All agents claim convergence up to round d, which is just long enough to trigger the stop (a counter
+    # reaches d + 1). They never claim it afterwards.
     schedules = {i: [True] * (d + 1) + [False] * 100 for i in sorted(graph)}
     assert stops(graph, schedules, d) == (2 * d, 2 * d)
 
 
 def test_a_bound_below_the_diameter_breaks_the_guarantee():
-    """With a bound of 2 on a directed ring of diameter 5, some agents stop before all have converged."""
+    """Test that some agents stop before all have converged if the stopping rule assumes a diameter of 2 on a
+    directed ring of diameter 5.
+    """
     graph = one_way_ring(6)
     log = step(
         {
@@ -217,7 +224,8 @@ def test_counters_report_nothing_until_the_stop_round_and_then_that_round():
     for _ in range(4):
         say = side.send(Heard({"b": say.body}, report=True))
         reports.append(say.report)
-    # The count reaches 2 in round 1, which sets the stop for round 2. The report appears after that round.
+    # The counter reaches 2 in round 1, which schedules the stop for round 2. The stopping rule outputs that
+    # round number once round 2 is over.
     assert reports == [None, None, None, 2, 2]
 
 
@@ -375,7 +383,9 @@ def test_counters_resume_from_every_snapshot_around_the_stop():
 
 
 def test_a_latched_report_survives_a_restart():
-    """A report that the main protocol made once must still reach the side protocol after a restart."""
+    """Test that a value passed once from the main protocol to the protocol that runs alongside it
+    (``Say.report``) is still delivered after a restart.
+    """
     heard = []
 
     def main(resume):
@@ -470,7 +480,8 @@ def test_play_reports_whether_the_last_step_was_within_the_threshold():
     for i, g in lone.items():
         halves = [Heard({j: body[0] for j, body in heard.said.items()}) for heard in log.heard[i][:-1]]
         says = [next(g), *(g.send(half) for half in halves)]
-        assert not says[0].report  # the first round has no previous message to compare with
+        # An agent cannot claim convergence in the first round, as it has no previous message to compare with.
+        assert not says[0].report
         for before, now in itertools.pairwise(says):
             assert now.report is bool(np.abs(now.body - before.body).max() <= small)
 

@@ -93,7 +93,7 @@ class Wire:
         return self.agent.conversation.saying.snapshot[1]
 
 
-# Ticks
+# Tests of an agent's ticks, the periodic steps that replace rounds in asynchronous mode
 
 
 def test_an_agent_plays_as_soon_as_it_hears_itself_and_waits_for_nobody():
@@ -137,7 +137,8 @@ def test_the_newest_message_counts_may_be_heard_again_and_older_ones_are_dropped
 
 def test_a_body_that_cannot_be_read_is_counted_and_the_older_one_stays():
     wire = Wire()
-    wire.message("c", 0, 7)  # arrives before the protocol has provided a validator
+    # This malformed message arrives before the protocol has started and can validate it.
+    wire.message("c", 0, 7)
     wire.start()
     wire.message("a", 0, "good")
     wire.message("a", 1, 1.5)
@@ -182,7 +183,7 @@ def test_a_tick_that_is_none_is_refused(tick):
         Wire(tick=tick)
 
 
-# Termination
+# Tests of how an agent terminates
 
 
 def test_an_agent_that_has_returned_repeats_its_last_words_every_tick_until_its_neighbours_are_done():
@@ -244,7 +245,7 @@ def test_what_was_heard_is_logged_before_it_is_answered_and_a_new_life_goes_on_f
                 wire.message(src, counts[src], f"{k}")
                 counts[src] += 1
         wire.tick()
-        # An agent restored from the store has the same messages and history, and a newer incarnation.
+        # An agent restored from the saved state has the same messages and history, and a newer incarnation.
         twin = Wire()
         twin.start_again(store=store, snapshot_every=every)
         store.begin(0)
@@ -262,7 +263,8 @@ def test_the_log_holds_a_message_once():
     wire.start()
     wire.message("a", 0, "once")
     wire.tick(5)
-    # each entry starts with the list of excluded neighbours
+    # Each log entry starts with the list of excluded neighbours. Only the first also holds the received
+    # message.
     assert [len(entry) for entry in store.saved.log] == [2, 1, 1, 1, 1]
 
 
@@ -289,7 +291,9 @@ def test_an_agent_without_its_memory_waits_for_all_hellos_and_opens_an_epoch():
 
 
 def average(part, resume=None, rule="windows"):
-    """Average the alphabet positions of the agents' names, with a round-based stopping rule."""
+    """Run average consensus on the values 0 for agent a, 1 for agent b and so on, with a round-based stopping
+    rule.
+    """
     x = float(ord(part.agent) - ord("a"))
     hears = part.hears
 
@@ -332,7 +336,7 @@ def test_averages_end_right_and_in_one_round_of_their_rule_under_loss_delay_and_
 
 
 class Torn(MemoryStore):
-    """A store that loses its newest log entries at every restart."""
+    """An in-memory crash-recovery store that loses its two newest log entries at every restart."""
 
     def load(self):
         if self.saved is not None:

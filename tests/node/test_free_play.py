@@ -27,7 +27,9 @@ TICK = 0.2
 
 
 class Affine:
-    """A scalar contract with the best response shift_i + sum over neighbours j of weight_ij m_j."""
+    """A stub game for one agent whose messages are single numbers. Its best response is ``shift`` plus a
+    weighted sum of its neighbours' messages.
+    """
 
     def __init__(self, shift, weights):
         self.shift, self.weights = shift, weights
@@ -55,7 +57,8 @@ class Affine:
 
 
 class Affines:
-    """Affine contracts on a graph whose joint best response contracts by ``factor`` in the maximum norm.
+    """A game on a graph in which every agent has an affine best response. The joint best response contracts
+    by ``factor`` in the maximum norm.
 
     With ``aligned``, weights are equal and shifts are 1. No errors cancel, so convergence is slowest.
     """
@@ -89,7 +92,9 @@ class Affines:
 
 
 def worst(affines, seed, extra, slow, make=free_play):
-    """Play until all agents stop. Return the largest error and the stopping rule's final rounds."""
+    """Play over a lossy network until all agents stop. Return the largest distance from the equilibrium, and
+    the rounds of the stopping rule in which the agents stopped.
+    """
     protocols = {i: affines.play(i, extra, make) for i in affines.hears}
     net = Lossy(protocols, affines.hears, 0.3, seed, delay=6, twice=0.2)
     rng = random.Random(seed)
@@ -138,7 +143,9 @@ def test_when_all_stop_every_message_is_within_what_the_threshold_promises(seed,
 
 
 def test_play_without_an_anchor_breaks_the_promise():
-    """A negative control: when updates arrive one at a time, a small step does not imply a small error."""
+    """Test that treating one small step as convergence violates the accuracy guarantee. When updates arrive
+    one at a time, a small step does not imply a small error.
+    """
     affines = Affines(COMPLETE, 0, 0.99, aligned=True)
     off, _ = worst(affines, 0, diameter(COMPLETE) + 1, 0.0, without_anchor)
     assert off > THRESHOLD / (1.0 - 0.99)
@@ -155,10 +162,13 @@ def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_res
 
     assert hear() == (0.0, False)
     assert hear(a=1.0) == (0.0, False)
-    assert hear(a=0.0, b=9.0) == (1.0, False)  # this message becomes the anchor
+    # The response 1.0 becomes the anchor, the message that later responses must stay near to count as
+    # converged.
+    assert hear(a=0.0, b=9.0) == (1.0, False)
     assert hear(a=0.1, b=9.0) == (1.05, True)
     assert hear(a=0.19, b=9.0) == (1.095, True)
-    assert hear(a=0.3, b=9.0) == (1.15, False)  # 0.05 from the last message, 0.15 from the anchor
+    # This response is only 0.05 from the previous one, but 0.15 from the anchor 1.0, so it is not converged.
+    assert hear(a=0.3, b=9.0) == (1.15, False)
     assert hear(a=0.2, b=9.0) == (1.1, True)
 
 

@@ -95,7 +95,7 @@ def test_true_is_no_number(field):
     assert type(wire.agent.epoch) is int
 
 
-# Restart storms
+# Tests of a neighbour that tries to make an agent restart again and again
 
 
 def newer_statuses(wire, k):
@@ -127,9 +127,9 @@ def test_a_storm_of_restarts_is_bounded_counted_and_named(storm):
     agent = wire.agent
     assert agent.restarts.by == {"a": BURST}
     assert agent.rejected["epoch-storm"] >= 1000 - BURST
-    # A neighbour that leaves and returns opens two epochs: one without it and one with it.
+    # A neighbour that leaves and returns restarts the protocol twice: one epoch without it and one with it.
     assert agent.epoch <= 2 * BURST + 2
-    # Each restart publishes only a status and the first message for two neighbours.
+    # At each restart the agent publishes only its status and its first message to its two neighbours.
     assert len(wire.out) <= 8 * (2 * BURST + 2)
     # After the initial burst, restarts are limited to one per heartbeat interval.
     before = agent.restarts.by["a"]
@@ -155,7 +155,9 @@ def test_incarnations_that_grow_without_end_cost_nothing():
 
 
 def test_whoever_was_started_again_is_not_made_to_forget_for_ever():
-    """Messages from two rounds ahead make a restarted agent open a new epoch, but only at a limited rate."""
+    """Test that a neighbour cannot reset a restarted agent without limit. Messages from two rounds ahead make
+    the agent start the protocol again in a new epoch, but only at a limited rate.
+    """
     wire = Wire()
     wire.agent = Agent(
         parts_of([("a", "b"), ("b", "c")])["b"],
@@ -183,7 +185,7 @@ def test_in_free_mode_a_neighbour_that_forgets_in_each_life_is_bounded_too():
         wire.hello_from("a", incarnation=k)
         wire.message("a", 5, incarnation=k, epoch=epoch)
         wire.hello_from("a", incarnation=k + 1)
-        # this incarnation claims to have started in round 0
+        # The restarted neighbour claims to have started in round 0, yet it sends a message of round 6.
         wire.message("a", 6, incarnation=k + 1, epoch=epoch)
     assert wire.agent.restarts.by == {"a": BURST}
     assert wire.agent.epoch == BURST
@@ -222,7 +224,8 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     most = BURST + net.now / EVERY + 1
     for agent in honest:
         assert BURST < agent.restarts.by.total() <= most, agent.id
-        # Leaving and returning opens two epochs each time, and other agents open further epochs.
+        # Each time the hostile agent leaves and returns, the protocol restarts twice, each time in a new
+        # epoch. The other agents cause further restarts.
         assert agent.epoch <= (sent[0] if storm == "newer epochs" else 4 * most)
     for agent in (net.agents["a"], net.agents["c"]):
         assert agent.rejected["epoch-storm"] > WORDS // 2
@@ -236,7 +239,7 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     assert {agent.id: agent.result for agent in honest} == expected.results
 
 
-# Premature final statuses
+# Tests of a neighbour that announces too early that it has finished
 
 
 @pytest.mark.parametrize("state", ["done", "gone"])
@@ -267,7 +270,7 @@ def test_a_goodbye_instead_of_a_hello_lets_nobody_begin_without_the_others(state
     assert wire.agent.state is JOINING
 
 
-# Memory use
+# Tests that a hostile neighbour cannot fill an agent's memory
 
 
 def test_long_statuses_are_read_and_not_kept():
@@ -291,7 +294,7 @@ def test_rounds_far_ahead_are_counted_and_not_kept():
     assert not keeper._next
 
 
-# Huge numbers
+# Tests of messages that contain huge numbers
 
 
 def squares(part):

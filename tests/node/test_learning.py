@@ -96,7 +96,8 @@ def test_spread_is_how_far_what_is_remembered_is_from_the_newest_message(name):
             "k-period": past[-3:],
             "own": past[-2:],
             "fictitious": [sum(past) / len(past)],
-            # The memory is r_n, recovered from the belief (m_n + r_n) / 2.
+            # Exponential dynamics remember a running average r. Recover it from the belief, (newest message +
+            # r) / 2.
             "exponential": [2 * expected_belief("exponential", past) - past[-1]],
         }[name]
         far = max(float(np.abs(m - past[-1]).max()) for m in remembered)
@@ -171,7 +172,9 @@ def test_a_class_that_cannot_be_used_is_named_with_the_reason(name, text):
 
 
 def expected_utility(contract, view_of, profiles, demand):
-    """Return the mean payoff of a demand for one good over these profiles, with penalty-free proxies."""
+    """Return an agent's mean payoff from announcing this demand for one good, over several profiles of its
+    neighbours' messages. The agent relays demands accurately, so it pays no penalty.
+    """
     total = 0.0
     for said in profiles:
         view = view_of(said)
@@ -182,7 +185,9 @@ def expected_utility(contract, view_of, profiles, demand):
 
 
 def best_demand(utility):
-    """Return one agent's best response to the average profile, and the demand with the best mean payoff."""
+    """Return two demands of one agent that faces random profiles of its neighbours' messages. The first is
+    its best response to the average profile, and the second maximises its mean payoff over the profiles.
+    """
     graph = tree(7)
     contract = PrivateGoods(routes(graph)["n01"], hears(graph)["n01"], utility, [5.0], 0.9, 12.0)
     rng = np.random.default_rng(3)
@@ -282,7 +287,7 @@ def test_fictitious_play_comes_nearer_and_nearer_like_a_power_of_the_round(mecha
         far.append(max(errors(played(graph, utilities, contract).results, utilities, contract)))
     assert all(later < earlier for earlier, later in itertools.pairwise(far))
     assert far[-1] < far[0] / 2
-    # Cournot dynamics converge far faster.
+    # For comparison, best response to the last round (Cournot) converges far faster than fictitious play.
     contract = rules(mechanism, max_rounds=300)
     assert max(errors(played(graph, utilities, contract).results, utilities, contract)) < 1e-3 * far[-2]
 
@@ -294,13 +299,14 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
     said, recorded = [], []
 
     def observe(round_, says):
-        # The body is the pair (message, counters).
+        # During play a message body is a pair: the game's message and the stopping rule's counters.
         if all("play" in say.kind for say in says.values()):
             said.append({i: say.body[0] for i, say in says.items()})
             recorded.append({i: say.record for i, say in says.items()})
 
     got = played(graph, utilities, contract, observe)
-    # The guaranteed error is proportional to the residual, and is 1e-3 at the threshold.
+    # The bound on the allocation error is proportional to the residual. It equals the tolerance 1e-3 when the
+    # residual is at the stopping threshold.
     promise = 1e-3 / recorded[0]["n00"]["threshold"]
     step = max(float(np.abs(said[-1][i] - said[-2][i]).max()) for i in graph)
     residual = max(row["residual"] for row in recorded[-1].values())
@@ -341,7 +347,9 @@ def test_the_residual_is_that_of_the_message_just_said(kind, name):
 
 @pytest.mark.parametrize("name", ["k-period", "exponential", "own"])
 def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
-    """A zero residual is not enough while the next belief still depends on distant earlier messages."""
+    """Test that an agent with a zero residual does not count as converged while its learning dynamics still
+    remember messages far from the newest ones.
+    """
     graph = tree(7)
     route, near = routes(graph)["n01"], hears(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
@@ -349,12 +357,14 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     says = play_of(contract, learning.build(RULES[name]), [same] * 60, ConvergenceTest(1e-6, 1e-3))
     residuals = [say.record["residual"] for say in says[1:]]
     quiet = [say.report for say in says[1:]]
-    # Only the initial message has a residual. After it the belief and the reply are constant.
+    # Only the initial message differs from the best response. The neighbours' messages never change, so the
+    # best response is constant.
     assert residuals[0] > 1
     assert max(residuals[1:]) <= 1e-12
     first = quiet.index(True)
     assert all(quiet[first:])
-    # The agent must wait until its remembered messages are within half the reach of its newest.
+    # The agent counts as converged only once the past messages that it remembers are within half of
+    # ``ConvergenceTest.reach`` of its newest message.
     assert first >= {"k-period": 3, "own": 2, "exponential": 10}[name]
 
 
@@ -415,7 +425,7 @@ def test_play_without_a_guarantee_that_converges_stops_and_promises_nothing():
     got = played(graph, utilities, contract, observe)
     first = next(iter(got.results.values()))
     assert first.bound > 1
-    # Without a proved bound, the threshold assumes a contraction factor of 0.99.
+    # Without a proved contraction bound, the stopping threshold assumes a contraction factor of 0.99.
     network = routes(graph)
     s = max(sum(0.8 ** -max(1, r.distance[j] - 1) for j in network if j != i) for i, r in network.items())
     for row in facts:
@@ -428,7 +438,9 @@ def test_play_without_a_guarantee_that_converges_stops_and_promises_nothing():
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "public-goods"])
 def test_in_the_block_norm_single_numbers_must_be_smaller_by_the_root_of_their_number(mechanism):
-    """A row of K numbers, each within r, has a Euclidean length of at most sqrt(K) r."""
+    """Test that the stopping threshold is divided by sqrt(K) when errors are Euclidean lengths over K goods.
+    K numbers of size at most r have a length of at most sqrt(K) r.
+    """
     graph = erdos_renyi(8, 0.4, 3)
     n, rows = len(graph), []
 
@@ -461,11 +473,15 @@ def test_a_utility_of_other_goods_than_there_are_is_refused_at_once():
 
 
 class Arrived(Exception):
-    """Raised with the round number when the messages reach the tolerance."""
+    """Raised with the round number to end a run whose messages are within the tolerance of the
+    equilibrium.
+    """
 
 
 def rounds_to(graph, seed, dynamics, tolerance=1e-5):
-    """Count the rounds until |m - m~|_2 <= tolerance, for one public feature and the proof's parameters."""
+    """Count the rounds until the messages are within ``tolerance`` of the equilibrium in the 2-norm. The run
+    has a public good with one feature and uses the parameters of the convergence proof.
+    """
     utilities = thesis(graph, seed)
     contract = rules("public-goods", dynamics, 1e-12, parameters="proof", max_rounds=2000)
     x, prices = utilities.public_optimum()

@@ -82,7 +82,8 @@ def test_an_agent_that_is_cut_off_itself_takes_nobody_for_down():
 def test_an_agent_that_stood_still_itself_suspects_nobody():
     liveness = heard("ab")
     look_until(liveness, 0.0, 1.0)
-    liveness.look(1.0 + 1.5 * SILENCE)  # as after SIGSTOP and SIGCONT
+    # The clock jumps, as if this agent had been paused with SIGSTOP and resumed with SIGCONT.
+    liveness.look(1.0 + 1.5 * SILENCE)
     assert liveness.suspects() == {}
 
 
@@ -110,9 +111,10 @@ def test_neighbours_name_a_killed_agent_at_once_and_a_frozen_one_within_three_se
     net.run_until(lambda: net.agents["b"].round > 10)
     net.kill("a", math.inf)
     net.run_until(lambda: "a" in net.agents["b"].suspects(), 0.1)
-    net.pause("d", math.inf)  # a paused agent sends neither messages nor a last will
+    net.pause("d", math.inf)  # a paused agent sends no messages and triggers no MQTT last will
     net.run_until(lambda: "d" in net.agents["c"].suspects(), 3.0)
-    assert set(net.agents["b"].suspects()) == {"a"}  # c is blocked too, but still sends heartbeats
+    # Agent c is blocked waiting for d, but it still sends heartbeats, so b does not suspect it.
+    assert set(net.agents["b"].suspects()) == {"a"}
     assert set(net.agents["c"].suspects()) == {"d"}
 
 
@@ -151,6 +153,7 @@ def test_agents_that_wait_for_one_another_in_one_process_say_next_to_no_heartbea
     said.clear()
     net.pause("d", math.inf)
     net.advance(QUIET * HEARTBEAT)
-    assert said["c"] > QUIET / 2  # c has a neighbour in another process
+    # Agent c keeps sending heartbeats, because it has a neighbour in another process.
+    assert said["c"] > QUIET / 2
     assert said["a"] <= 1
     assert said["b"] <= 1

@@ -1,4 +1,4 @@
-"""Lockstep rejects messages that could not be encoded for a network."""
+"""Test that the in-process lockstep runner rejects messages that could not be encoded for a network."""
 
 import pytest
 

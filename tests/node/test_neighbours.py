@@ -1,4 +1,4 @@
-"""Tests of excluding and readmitting neighbours, including after a false suspicion."""
+"""Test that agents exclude failed neighbours and readmit them, also after wrongly suspecting a failure."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ def network(edges=RING, contract=SET, seed=0, faults=None, make=long, **how):
 
 
 def survivors(net):
-    """Return each agent's configuration restricted to its final links, checking that both ends agree."""
+    """Return each agent's configuration with only the neighbours that it still has at the end of the run.
+    Assert that each of these neighbours has also kept the agent.
+    """
     left = {}
     for name, agent in net.agents.items():
         for j in agent.peers:
@@ -192,7 +194,7 @@ def test_a_broker_that_is_away_for_longer_than_the_grace_makes_nobody_give_up_an
     assert {agent.result.agents for agent in net.agents.values()} == {6}
 
 
-# Joining late
+# Tests of agents that join after the others have started
 
 
 def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_when_it_does():
@@ -226,7 +228,7 @@ def test_one_that_joins_when_all_have_their_results_makes_them_anew():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-# Asynchronous mode
+# Tests of losing a neighbour in asynchronous mode
 
 
 @pytest.mark.parametrize("seed", range(2))
@@ -254,7 +256,7 @@ def test_a_protocol_that_survives_a_loss_is_told_and_goes_on_in_its_epoch(kill):
     del net.world.lives["c"]
     net.world.lost.add("c")
     net.run_until(lambda: all("c" in net.agents[j].neighbours.absent for j in "bd"))
-    if kill:  # recovery from the log must also restore the exclusion of c
+    if kill:  # After its own crash, agent b must recover from its log that it had excluded c.
         net.advance(0.5)
         net.kill("b", 0.2)
     net.run(300.0)
@@ -390,7 +392,7 @@ def test_nothing_that_a_neighbour_said_before_it_left_for_good_brings_it_back():
     wire.status("c")
     assert wire.agent.epoch == 1
     assert wire.agent.rejected["stale-incarnation"] == 2
-    wire.status("c", "join", incarnation=1)  # a new incarnation is readmitted
+    wire.status("c", "join", incarnation=1)  # agent c has restarted, so it is readmitted
     assert (wire.agent.epoch, wire.agent.neighbours.absent) == (2, {})
 
 

@@ -27,7 +27,9 @@ CONDITIONS = {"private": private_contraction, "public": public_contraction}
 
 
 class Joint:
-    """The joint best response of a whole network of K goods, as a map of arrays of shape (N, N+1, K)."""
+    """The joint best response of N agents for K goods, as a function on all their messages, shape (N, N+1,
+    K).
+    """
 
     def __init__(self, kind, graph, utilities, xi, delta):
         self.agents = tuple(sorted(graph))
@@ -68,7 +70,9 @@ class Joint:
 
 
 def literal_row(route, xi, delta, h):
-    """Return the Jacobian row sum L_i(h) from docs/public-goods.md, in exact arithmetic."""
+    """Return, in exact arithmetic, the Jacobian row sum of an agent's best-response demand at the curvature
+    h. This is L_i(h) in docs/public-goods.md.
+    """
     n, g = len(route.agents), route.echo
     s = sum(1 / xi ** max(1, route.distance[r] - 1) for r in route.agents if r != route.me)
     own = xi ** (1 - g) * abs(delta * (n - 1) / (n * xi) - delta * xi)
@@ -90,7 +94,7 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
         for good in range(goods):
             h = float(-2 * utilities.theta[k, good])
             row = public_contraction.row_sum(beta.routes[i], 1 - XI, delta, h)
-            # Jacobian entries are differences of replies of size 1e2, with rounding errors of 1e-14.
+            # Jacobian entries are differences of best responses of size 1e2, with rounding errors of 1e-14.
             assert sums[k, 0, good] == pytest.approx(row, rel=0, abs=1e-10)
             for r in range(beta.n):
                 expected = XI * (row if r == k else 1.0)
@@ -117,7 +121,8 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
         assert row <= bound * (1 + 1e-12)
         assert bound <= block * (1 + 1e-12)
         if len(route.agents) * delta >= high:
-            # Both terms are then largest at the lowest curvature.
+            # If N delta is at least the highest curvature, both terms of the block-norm bound peak at the
+            # lowest one.
             lowest = public_contraction.row_sum(route, eps, delta, low)
             assert block == pytest.approx(lowest, rel=1e-12)
 
@@ -129,13 +134,16 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("kind", CONDITIONS)
 def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
-    """The bound is attained when all agents have the same extreme eigenvalues, with random eigenvectors."""
+    """Test that the Jacobian attains the contraction bound in the block norm. All agents' Hessians have the
+    same smallest and largest eigenvalues, and random eigenvectors.
+    """
     graph = GRAPHS[name]
     n, low, high = len(graph), 0.6, 2.4
     utilities = forms(graph, 3, goods, low, high)
     condition = CONDITIONS[kind]
     span = condition.curvature_range((np.array([low]), np.array([high])))
-    # Test a delta on each side of N delta = h_high or delta = (N-1) a_high, where the formula changes case.
+    # The bound's formula has two cases, so test a price scale delta in each. They meet at N delta = highest
+    # curvature (public goods) or delta = (N-1) * highest inverse curvature (private goods).
     for delta in (
         (0.8 * high / n, 1.3 * high / n) if kind == "public" else (0.6 * n * span[1], 1.1 * n * span[1])
     ):
@@ -149,7 +157,9 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
 
 
 def test_sums_over_single_numbers_can_exceed_1_where_the_block_norm_is_below_1():
-    """This failure of the maximum norm (erratum E9) is why non-separable goods need the block norm."""
+    """Test that best response for non-separable goods can contract in the block norm (Euclidean over goods)
+    but not in the maximum norm. This is thesis erratum E9, and the reason for the block norm.
+    """
     graph = GRAPHS["er"]
     n = len(graph)
     utilities = forms(graph, 3, 3, 0.5, 2.0)
@@ -167,10 +177,12 @@ def test_sums_over_single_numbers_can_exceed_1_where_the_block_norm_is_below_1()
 
 
 def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
-    """The counterexample of erratum E9 satisfies thesis (4.1), but its row sums exceed 1 at each delta."""
+    """Test the counterexample of thesis erratum E9. Its utilities satisfy the curvature condition (4.1), but
+    the best response's Jacobian has row sums above 1 at each price scale tried.
+    """
     graph = random_graph(4, 0, directed=False)
     n = len(graph)
-    inverse = -np.array([[1.0, 0.9], [0.9, 1.0]])  # H^{-1}
+    inverse = -np.array([[1.0, 0.9], [0.9, 1.0]])  # the inverse of the utility's Hessian
     diagonal, rest = inverse[0, 0], abs(inverse[0, 1])
     assert -25 < diagonal + rest < 0  # thesis condition (4.1a)
     assert diagonal < -1 / 25  # thesis condition (4.1b)
@@ -178,7 +190,7 @@ def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
     hessian = (hessian + hessian.T) / 2
     utilities = Forms(tuple(sorted(graph)), np.array([hessian] * n), np.ones((n, 2)))
     for delta, expected in ((3.0, 1.53), (10.0, 1.16), (100.0, 1.016)):
-        xi = 1 - 1e-9  # the expected values are limits for xi -> 1
+        xi = 1 - 1e-9  # the expected row sums are limits as the damping xi tends to 1
         sums = np.abs(Joint("private", graph, utilities, xi, delta).jacobian()).sum(axis=(3, 4, 5))
         assert sums[:, 0].max() == pytest.approx(expected, abs=0.006)
 
@@ -186,7 +198,9 @@ def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
 @pytest.mark.parametrize("kind", CONDITIONS)
 @pytest.mark.parametrize("separable", [True, False])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separable):
-    """The bound holds in the certificate's norm for random pairs of profiles of very different sizes."""
+    """Test that one round of best responses multiplies the distance between two message profiles by at most
+    the contraction bound, in that bound's norm. The profiles are random and of very different sizes.
+    """
     graph = GRAPHS["directed"]
     n, goods = len(graph), 2
     low, high = 0.5, 2.0
@@ -223,10 +237,10 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separ
         step = rng.normal(size=beta.shape) if k % 2 else rng.choice([-1.0, 1.0], beta.shape)
         other = one + step * 10 ** rng.uniform(-2, 3)
         before, after = size(one - other), size(beta(one) - beta(other))
-        # Allow for rounding in the replies, which are as large as the messages.
+        # Allow for rounding errors in the best responses, which grow with the size of the messages.
         assert after <= bound * before + 1e-12 * (size(one) + size(other) + 1e3)
         worst = max(worst, after / before)
-    assert worst > 0.5  # the bound is tight within a factor of 2
+    assert worst > 0.5  # the contraction bound is tight within a factor of 2
 
 
 # The choice of parameters -------------------------------------------------------------------------------
@@ -287,7 +301,9 @@ def test_private_block_row_is_the_spec_s_for_a_large_delta(graph, a, eps, factor
 
 
 def procedure(graph, eta):
-    """Return the proof's (eps, delta) for public goods, in exact arithmetic except for square roots."""
+    """Return (eps, delta) as the convergence proof for public goods chooses them. The damping is 1 - eps and
+    delta is the price scale. The arithmetic is exact except for square roots.
+    """
     n, network = len(graph), routes(graph)
     eps = Fraction(0.99 * (1 - math.sqrt((n - 1) / n)))
     while True:
@@ -335,7 +351,9 @@ def test_proof_is_the_procedure_of_the_spec_and_contracts(graph, eta):
 
 
 def test_denominators_of_the_proof_are_right_where_cancellation_would_eat_them():
-    """At eps = 1e-12 the terms of the denominator D_i have size N but sum to about 1e-12."""
+    """Test that ``proof_ratio`` is accurate at eps = 1e-12, where the terms of its denominator are as large
+    as the number of agents but sum to about 1e-12.
+    """
     route = routes(tree(31))["n30"]
     n, xi = 31, 1 - Fraction(1e-12)
     s = sum(1 / xi ** max(1, route.distance[r] - 1) for r in route.agents if r != route.me)

@@ -1,4 +1,6 @@
-"""The retransmission timer runs only after evidence of loss, and follows the measured round-trip time."""
+"""Test that the retransmission timer runs only after evidence of message loss, and that it follows the
+measured round-trip time.
+"""
 
 from __future__ import annotations
 

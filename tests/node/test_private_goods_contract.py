@@ -1,4 +1,4 @@
-"""Tests of the private-goods contract against the reference formulas in ``literal``.
+"""Tests of the allocation and tax rule for private goods against the independent formulas in ``literal``.
 
 Properties shared with public goods are in ``test_contract_laws``.
 """
@@ -41,8 +41,8 @@ def test_best_response_demands_what_the_price_asks_for(setting):
         got = setting.contracts[i].outcome(reply, setting.view(i, messages))
         k = setting.agents.index(i)
         marginal = 2 * setting.utilities.theta[k] * got.allocation + setting.utilities.sigma[k]
-        # The tolerance allows for rounding in x, a difference of numbers near 1e3, times a curvature up to
-        # eta.
+        # The allocation is a difference of numbers near 1e3. The tolerance allows for its rounding error,
+        # multiplied by the largest possible curvature, eta.
         np.testing.assert_allclose(marginal, got.price, rtol=0, atol=1e-9)
 
 
@@ -70,7 +70,8 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
     nash = setting.nash()
     profile = setting.exact.read(nash)
     i = setting.agents[0]
-    # The Nash message is rounded: utility can be below its maximum by curvature * (1e-12 |m|)^2.
+    # The equilibrium message m has rounding errors, so its payoff can be below the maximum by curvature *
+    # (1e-12 |m|)^2.
     slack = EXACT(25 * (1e-12 * max(np.abs(m).max() for m in nash.values())) ** 2 * nash[i].size)
     at_rest = setting.exact.utility(i, profile)
     for step in deviations(nash[i].shape, 300, seed=1):
@@ -78,7 +79,10 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
 
 
 def test_everybody_prefers_the_equilibrium_to_an_equal_split(setting):
-    """x_i* maximises v_i(x) - lambda.x and the tax is lambda.(x_i* - c/N), so u_i >= v_i(c/N)."""
+    """Test that each agent's equilibrium payoff is at least its utility from a free equal share c/N.
+
+    This holds because x_i* maximises v_i(x) - lambda.x and the tax is lambda.(x_i* - c/N).
+    """
     nash = setting.nash()
     profile = setting.literal.read(nash)
     for i in setting.agents:
@@ -87,7 +91,9 @@ def test_everybody_prefers_the_equilibrium_to_an_equal_split(setting):
 
 
 def test_off_equilibrium_neither_feasible_nor_balanced(setting):
-    """A negative control: feasibility and budget balance must not hold trivially at random profiles."""
+    """Test that random messages give neither a feasible allocation nor balanced taxes. This shows that the
+    tests of these properties at the equilibrium can fail.
+    """
     messages = setting.random(15)
     got = [setting.outcome(i, messages) for i in setting.agents]
     assert abs(math.fsum(o.allocation[0] for o in got) - setting.c[0]) > 1e-3

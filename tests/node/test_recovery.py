@@ -1,4 +1,4 @@
-"""An agent that is killed at any moment recovers, and the run gives the same result."""
+"""Test that an agent that is killed at any moment recovers, and that the run's result is unchanged."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ def whisper(part, resume=None):
 
 
 def stopping(part, resume=None):
-    """Average until the counter stopping rule ends all agents in the same round."""
+    """Average values with the neighbours until the stopping rule ``counters`` ends all agents in
+    one round.
+    """
 
     def average(state):
         x, quiet = state if state is not None else (float(ord(part.agent[0])), False)
@@ -59,7 +61,9 @@ def stopping(part, resume=None):
 
 
 def nested(part, resume=None):
-    """Run a protocol whose snapshots all pass through ``yield from`` and must be ignored."""
+    """Run ``mix`` twice through ``yield from``. Its snapshots lack this outer generator's state, so crash
+    recovery must ignore them.
+    """
     x = yield from mix(part)
     y = yield from mix(part)
     return x + y
@@ -154,7 +158,7 @@ def test_a_run_with_an_agent_that_does_not_come_back_waits(virtual_network):
     assert net.agents["a"].waiting_for() == ("b",)
 
 
-# The disk store
+# Tests of the files in which an agent saves its state for crash recovery
 
 
 def disk(tmp_path, identity="run/agent", sync=True):
@@ -195,7 +199,8 @@ def test_a_log_cut_anywhere_gives_back_its_whole_entries(tmp_path):
     path = tmp_path / "agent" / "log"
     data = path.read_bytes()
     seen = set()
-    # Truncate at every byte near the entry headers, and at sampled offsets in the 5,000-byte payload.
+    # Truncate the log file at every byte near its entries' headers, and at sampled offsets in the 5,000-byte
+    # payload.
     for cut in [*range(200), *range(200, len(data) - 50, 97), *range(len(data) - 50, len(data))]:
         path.write_bytes(data[:cut])
         log = disk(tmp_path).load()[1].log

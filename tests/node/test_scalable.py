@@ -103,7 +103,9 @@ def optimum(all_parts):
 
 
 def check(graph, contract, family=quadratic, seed=0):
-    """Run the agents and assert the accuracy, convergence, and their agreement on parameters and rounds."""
+    """Run the agents and assert that all converge to the optimum within the tolerance, and that they agree on
+    the parameters and the number of rounds.
+    """
     all_parts = parts(graph, contract, family, seed)
     got, best, stopping = played(all_parts), optimum(all_parts), contract["stopping"]
     scale = stopping["scale"] or max(map(abs, contract["capacities"])) / len(graph)
@@ -143,7 +145,8 @@ def test_goods_of_separable_quadratics_are_exact_after_diameter_plus_one_rounds_
     assert one.bound == 0.0
     assert [name for name in one.parameters if name.startswith("delta")] == ["delta.0", "delta.1", "delta.2"]
     depth = nx.eccentricity(spanning_tree(GRAPHS["er"]), "n00")
-    # Messages are exact after D + 1 rounds. Detecting that takes one round, and stopping twice the depth.
+    # Messages reach the equilibrium after diameter + 1 rounds. Detecting that takes one more round, and
+    # stopping all agents takes twice the tree's depth.
     assert one.play_rounds == one.diameter + 3 + 2 * depth
 
 
@@ -180,7 +183,9 @@ def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
 
 
 def test_contraction_of_the_run_is_at_most_what_is_certified():
-    """With log-cosh utilities, recorded residuals never grow, and shrink by the factor L every D rounds."""
+    """Test that, with log-cosh utilities, the largest residual never grows. Within as many rounds as the
+    tree's diameter, it must shrink by the agreed contraction bound L.
+    """
     graph = GRAPHS["random"]
     all_parts = parts(graph, rules(tolerance=1e-9), log_cosh, 4)
     residuals = []
@@ -318,7 +323,9 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
     [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "weighted", quadratic)],
 )
 def test_without_rounds_the_allocation_is_as_exact_as_promised_and_all_stop_together(graph, variant, family):
-    """The network loses 30 % of messages and delays them by up to 20 ticks. One agent is ten times slower."""
+    """Test that asynchronous play is accurate and that all agents stop together despite faults. The network
+    loses 30 % of messages and delays the rest by up to 20 ticks, and one agent is ten times slower.
+    """
     given = parts(GRAPHS[graph], rules(variant, tolerance=1e-6), family, 1)
     best, slow = optimum(given), sorted(given)[3]
     ticking = {i: replace(part, tick=2.0 if i == slow else 0.2) for i, part in given.items()}

@@ -1,4 +1,6 @@
-"""Tests of the summary contracts against the reference formulas, for single agents and whole networks."""
+"""Tests of the summary mechanism's allocation and tax rules against independently written formulas, for
+single agents and whole networks.
+"""
 
 from __future__ import annotations
 
@@ -68,7 +70,9 @@ def forms(graph, seed, goods=2, condition=4.0):
 
 
 class Network:
-    """All agents' contracts, built by the real set-up protocols, with the matching reference contract."""
+    """A test network with every agent's contract (allocation and tax rule), built by vicinal's set-up
+    protocols. It also holds an independent implementation for comparison.
+    """
 
     def __init__(self, graph, utilities, variant, capacities=(5.0,), **rules):
         self.graph, self.utilities, self.variant = graph, utilities, variant
@@ -172,7 +176,9 @@ def test_outcome_is_that_of_the_formulas_for_any_messages(variant, graph, goods)
 
 
 def own_utility(net, i, m):
-    """Return agent i's payoff as a function of its flattened message, with the others' fixed as in m."""
+    """Return agent i's payoff as a function of its flattened message. The other agents send their messages in
+    the profile m.
+    """
     shape, others = net.contracts[i].shape, net.literal.read(m)
 
     def utility(own):
@@ -190,7 +196,8 @@ def test_best_response_is_where_the_gradient_vanishes_and_the_hessian_is_negativ
     for i, contract in net.contracts.items():
         at = contract.best_response(net.view(i, m)).ravel()
         utility, unit = own_utility(net, i, m), np.eye(at.size)
-        step = 1e-4 if family is log_coshes else 1e-2  # quadratics have no truncation error
+        # Central differences have no truncation error for quadratic utilities, so the step can be larger.
+        step = 1e-4 if family is log_coshes else 1e-2
         gradient = [(utility(at + step * e) - utility(at - step * e)) / (2 * step) for e in unit]
         np.testing.assert_allclose(gradient, 0.0, atol=1e-6 if family is log_coshes else 1e-8)
         hessian = [
@@ -220,7 +227,7 @@ def test_no_deviation_of_six_hundred_pays_at_equilibrium_or_against_any_messages
             slack = 1e-12 * max(1.0, abs(most))
             for k in range(600 // len(net.agents) + 1):
                 deviation = rng.normal(size=best.shape)
-                if k % 2:  # change a single entry
+                if k % 2:  # every second trial changes only one entry of the message
                     deviation *= rng.permutation(np.eye(best.size)[0]).reshape(best.shape)
                 deviation *= 10.0 ** rng.uniform(-3, math.log10(30)) / np.abs(deviation).max()
                 assert utility((best + deviation).ravel()) <= most + slack
@@ -314,7 +321,9 @@ def test_worked_example_on_a_path_of_three():
 
 
 def jacobian(net, at=None):
-    """Return the finite-difference Jacobian for one good, as nested dicts keyed by (agent, row)."""
+    """Return the Jacobian of the joint best response for one good, by finite differences. The result is a
+    dict of dicts, both keyed by (agent, message row).
+    """
     base = net.opening() if at is None else at
     image = net.beta(base)
     step = 1.0 if at is None else 1e-5
@@ -346,7 +355,7 @@ def row_norms(net, kappa, at=None):
 def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
     graph = random_tree(8, 4)
     utilities = quadratics(graph, 6, high=3.0)
-    # Avoid the tuned price scale, at which the Jacobian rows of y would be zero.
+    # Avoid the default price scale, at which the Jacobian's rows for the agents' demands would be zero.
     net = Network(graph, utilities, variant, delta=7.0)
     got = row_norms(net, kappa)
     delta, n = 7.0, len(net.agents)
@@ -384,7 +393,10 @@ def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [log_coshes, forms])
 def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, family):
-    """Distances use the contract's norm at kappa = 1, which is the block norm for non-separable goods."""
+    """Test the contraction bound of best response on random pairs of message profiles.
+
+    Distances use the contract's norm at kappa = 1, which is the block norm for non-separable goods.
+    """
     graph = random_tree(10, 3)
     net = Network(graph, family(graph, 1, 2), variant)
     assert net.limit < 1
@@ -399,7 +411,9 @@ def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, 
 
 
 def distance(net, m, other):
-    """Return the distance in the norm at kappa = 1. Each echo has the weight of the agent that it echoes."""
+    """Return the distance between two message profiles in the summary mechanism's weighted norm (kappa = 1).
+    A neighbour's copy of an agent's demand has that agent's weight.
+    """
     difference = {i: rows - other[i] for i, rows in m.items()}
     echoes = {
         i: difference[j][net.places[i].layouts[j].q(i)][None]
@@ -421,7 +435,8 @@ def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, fam
     rng = np.random.default_rng(1)
     for size in (1e-3, 1.0, 100.0):
         noise = net.random(int(rng.integers(1000)), size)
-        # Perturb only some rows of the equilibrium, because the bound would otherwise be far from tight.
+        # Perturb only some entries of the equilibrium messages. Otherwise the error bound under test would be
+        # far from tight.
         keep = {i: rng.random(rows.shape) < rng.choice([0.1, 1.0]) for i, rows in nash.items()}
         m = {i: rows + noise[i] * keep[i] for i, rows in nash.items()}
         before = math.inf

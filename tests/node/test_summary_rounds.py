@@ -21,7 +21,9 @@ def thesis(graph, seed):
 
 
 def dominated(graph, seed, share, public=False):
-    """Sample quadratics in which one agent has the fraction ``share`` of the total weight."""
+    """Sample quadratic utilities in which one agent has the fraction ``share`` of the total weight. An
+    agent's weight is its curvature for a public good, and its inverse curvature for private goods.
+    """
     rng = np.random.default_rng(seed)
     agents = sorted(graph)
     k = dict(zip(agents, rng.uniform(0.5, 1.5, len(agents)), strict=True))
@@ -33,7 +35,9 @@ def dominated(graph, seed, share, public=False):
 
 
 def dominated_log_coshes(graph, seed, share, public):
-    """Sample log-cosh utilities with one dominant agent and condition numbers up to 4."""
+    """Sample log-cosh utilities in which one agent has about the fraction ``share`` of the total weight; see
+    ``dominated``. Each agent's curvature varies by a factor of up to 4.
+    """
     rng = np.random.default_rng(seed)
     made = {}
     for i, u in dominated(graph, seed, share, public).items():
@@ -44,7 +48,7 @@ def dominated_log_coshes(graph, seed, share, public):
 
 
 def relative(m, other):
-    """Return the 2-norm distance between two profiles, relative to the second."""
+    """Return the 2-norm distance between two message profiles, divided by the norm of ``other``."""
     off = sum(float(np.sum((m[i] - other[i]) ** 2)) for i in other)
     return (off / sum(float(np.sum(rows**2)) for rows in other.values())) ** 0.5
 
@@ -126,7 +130,9 @@ def test_weighted_takes_about_the_diameter_where_no_agent_dominates(graph, most)
 
 
 def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
-    """Estimates from 0.7 to 1.4 times the true value give L <= (1.4 - 0.7) / (1.4 + 0.7)."""
+    """Test that inexact curvature bounds slow convergence but keep the result accurate. Estimates from 0.7 to
+    1.4 times the true value give a contraction bound L <= (1.4 - 0.7) / (1.4 + 0.7).
+    """
     graph = random_tree(60, 2)
 
     class Rough(Quadratic):
@@ -143,7 +149,9 @@ def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
 
 @pytest.mark.parametrize("graph", [tree(31), named(nx.path_graph(31)), named(nx.star_graph(30))])
 def test_the_plain_contract_of_the_thesis_diverges_under_best_response(graph):
-    """With delta = 1 the spectral radius exceeds 1, so play diverges from almost every start."""
+    """Test that best response diverges with the thesis' price scale delta = 1. The Jacobian's spectral radius
+    exceeds 1, so play diverges from almost every start.
+    """
     net = Network(graph, thesis(graph, 0), "plain", (31.0,), delta=1.0)
     assert net.limit > 1
     index = {}

@@ -1,4 +1,6 @@
-"""Compare network discovery with networkx, and test a termination rule that needs less flooding."""
+"""Test that the agents' network discovery agrees with networkx. Also test a rule for ending discovery that
+needs less flooding.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +75,7 @@ def test_echo_is_the_shortest_way_back_to_oneself(surveys):
             back = {j: d[j][i] for j in graph.successors(i)}
             assert got.echo == min(back.values())
             assert back[got.hop[i]] == got.echo
-            # Ties are broken by the smallest id.
+            # Among neighbours with equally short paths, the one with the smallest id is chosen.
             assert got.hop[i] == min(j for j in back if back[j] == got.echo)
 
 
@@ -135,8 +137,8 @@ def flatten(body):
 
 
 def by_maximum(me, margin=2):
-    """Flood the ids and the largest known eccentricity M. After round 2M + margin, return M as the
-    diameter.
+    """Discover the graph's diameter by flooding the agents' ids and the largest known eccentricity M. Return
+    M after round 2M + margin.
     """
     known, fresh, own, largest, k = {me}, (me,), None, -1, 0
     while True:
@@ -172,7 +174,8 @@ def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
 
 
 def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
-    """Check the termination rule on all directed graphs of three agents and on larger random graphs.
+    """Test that flooding the largest eccentricity M and stopping after round 2M + 2 finds the diameter. The
+    test covers all strongly connected digraphs of three agents and larger random graphs.
 
     The rule holds in general. If j listens to i, then ecc(j) <= ecc(i) + 1, so no eccentricity between ecc(i)
     and the diameter D is skipped. If i holds M with ecc(i) <= M < D, some agent r therefore has ecc(r) = M +
@@ -186,12 +189,14 @@ def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
 @pytest.mark.parametrize("n", [4])
 def test_flooding_the_largest_eccentricity_is_enough_on_every_directed_graph_of_four(n):
     graphs = list(strongly_connected(n))
-    assert len(graphs) == 1606  # OEIS A003030
+    assert len(graphs) == 1606  # the number of strongly connected digraphs on 4 labelled nodes (OEIS A003030)
     assert all(exact_by_maximum(graph) for graph in graphs)
 
 
 def test_one_round_less_would_break_on_a_path_of_three():
-    """Stopping after round 2M + 1 instead of 2M + 2 gives a wrong diameter, so the margin is tight."""
+    """Test that discovery finds a wrong diameter if it stops after round 2M + 1 instead of 2M + 2, where M is
+    the largest eccentricity that an agent knows.
+    """
     path = named(nx.path_graph(3))
     log = step({i: by_maximum(i, margin=1) for i in sorted(path)}, hears(path), sorted(path), rounds=50)
     assert log.left == {"n00": 5, "n01": 3, "n02": 5}

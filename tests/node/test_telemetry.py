@@ -17,7 +17,7 @@ def batches(telemetry, now=0.0, **how):
 
 
 def rows(batches):
-    """Return the row numbers that these batches contain."""
+    """Return the sequence numbers of the measurement rows in these telemetry batches."""
     return [row for batch in batches for row in range(batch.first, batch.end)]
 
 
@@ -65,7 +65,7 @@ def test_a_row_that_is_not_finite_is_counted_and_left_out():
     assert batches(telemetry) == []
 
 
-# Retransmission until the recorder acknowledges
+# Tests that an agent retransmits its measurements until the recorder acknowledges them
 
 
 def measured(count, epoch=0, life=0, every=1):
@@ -125,7 +125,8 @@ def test_nothing_is_kept_when_nobody_records():
 
 def test_a_later_life_goes_on_counting_where_the_snapshot_was_taken_and_brings_what_had_no_receipt():
     before = measured(5, every=2)
-    assert rows(batches(before)) == [0, 1, 2]  # these rows belong to rounds 0, 2 and 4
+    # Every second round is recorded, so the telemetry rows 0, 1 and 2 belong to the rounds 0, 2 and 4.
+    assert rows(batches(before)) == [0, 1, 2]
     state = before.state()
     before.add(6, {"x": 6.0})
     after = Telemetry("r", "a", 1, every=2)

@@ -1,4 +1,5 @@
-"""Many agents in one process each tick at their own deadline without blocking the event loop.
+"""Test that many agents in one process each take their periodic step (tick) on time, without blocking the
+event loop.
 
 The tests use virtual time, so their counts do not depend on the machine's load.
 """
@@ -47,7 +48,7 @@ def loop():
 
 
 class Ticker:
-    """A fake agent that implements only the tick interface."""
+    """A fake agent that only has a periodic deadline and records how late each of its ticks runs."""
 
     def __init__(self, period, loop, cost=0.0, seed=0):
         self.state, self.period, self.loop, self.cost = PLAYING, period, loop, cost
@@ -77,7 +78,8 @@ def test_a_thousand_agents_tick_each_at_its_own_period_for_little(loop):
     for agent in agents:
         assert len(agent.late) == 1 + int((1.5 - agent.first) / agent.period)
         assert 0.0 <= min(agent.late) <= max(agent.late) < 1e-6
-        # There is no polling: the deadline is read twice per tick, and twice at the start.
+        # The scheduler must not poll. It reads an agent's deadline only twice per tick and twice at the
+        # start.
         assert agent.asked == 2 * (1 + len(agent.late))
 
 
@@ -90,7 +92,7 @@ def test_ticks_that_are_too_dear_do_not_keep_the_loop_from_reading(loop):
             before = loop.time()
             await asyncio.sleep(0)
             gaps.append(loop.time() - before)
-            loop.now += 1e-5  # reading takes some time as well
+            loop.now += 1e-5  # advance the virtual clock, because this reader task also takes time
 
     async def both():
         reading = asyncio.create_task(read())
@@ -99,7 +101,8 @@ def test_ticks_that_are_too_dear_do_not_keep_the_loop_from_reading(loop):
         await asyncio.wait({reading})
 
     loop.run_until_complete(both())
-    assert max(gaps) < SLICE + 2.5 * 0.001  # a time slice can overrun by two ticks
+    # Ticking may block the event loop for one time slice, plus an overrun of two ticks of 1 ms each.
+    assert max(gaps) < SLICE + 2.5 * 0.001
     assert sum(gap > SLICE for gap in gaps) > 0.5 / SLICE / 2
     assert max(len(agent.late) for agent in agents) - min(len(agent.late) for agent in agents) <= 2
 

@@ -26,7 +26,9 @@ def vectors(k, low, high):
 
 
 def scales(k, low, high):
-    """Return a strategy for k positive numbers with uniformly distributed logarithms."""
+    """Return a Hypothesis strategy for k positive numbers between 10^low and 10^high, on a
+    logarithmic scale.
+    """
     return vectors(k, low, high).map(lambda e: 10.0**e)
 
 
@@ -79,7 +81,9 @@ families = st.one_of(quadratics(), forms(), log_coshes(), customs(), coupled())
 @given(families, st.data())
 def test_the_gradient_is_the_derivative_of_the_value(utility, data):
     x, way = data.draw(vectors(utility.goods, -20, 20)), data.draw(vectors(utility.goods, -0.3, 0.3))
-    nodes, weights = np.polynomial.legendre.leggauss(40)  # exact to rounding on such short intervals
+    # Integrate the gradient by Gauss-Legendre quadrature, which is exact up to rounding on such short
+    # intervals.
+    nodes, weights = np.polynomial.legendre.leggauss(40)
     slopes = [utility.gradient(x + 0.5 * (1 + t) * way) @ way for t in nodes]
     rise = utility.value(x + way) - utility.value(x)
     scale = abs(utility.value(x)) + utility.curvature[1].max() * (x @ x) + 1
@@ -113,7 +117,9 @@ def test_separable_is_said_of_those_only_whose_goods_do_not_meet(utility, data):
             y = data.draw(vectors(utility.goods, -20, 20))
             y[k] = x[k]
             assert utility.gradient(x)[k] == utility.gradient(y)[k]
-    elif isinstance(utility, QuadraticForm):  # a user's class need not declare that it is separable
+    # Only quadratic forms are checked for coupled goods. A user's class may be separable without declaring
+    # it.
+    elif isinstance(utility, QuadraticForm):
         assert np.any(utility.hessian != np.diag(np.diag(utility.hessian)))
 
 
@@ -131,7 +137,8 @@ def test_demand_solves_its_equation_as_exactly_as_is_promised(utility, data):
     assert x.shape == (k,)
     residual = np.abs(utility.gradient(x) - ridge * x - price)
     highest = float(utility.curvature[1].max()) + float(np.max(ridge))
-    # Rounding scales with the equation's terms, including the offsets sigma <= 50 and centre <= 30.
+    # The rounding error grows with the terms of the first-order condition. They include the utility's
+    # parameters sigma (at most 50) and centre (at most 30).
     size = np.abs(price) + 50 + highest * (np.abs(x).sum() + 30)
     assert (residual <= np.maximum(1e-12 * (1 + np.abs(price)), 8 * EPS * size)).all()
     assert x.tobytes() == utility.demand(price, ridge).tobytes()

@@ -28,7 +28,7 @@ class PseudoHuber:
 
 
 class Hinting(PseudoHuber):
-    """A ``PseudoHuber`` whose ``demand`` gives only a rough starting point."""
+    """A ``PseudoHuber`` utility whose ``demand`` is inexact and only gives the solver a starting point."""
 
     def demand(self, price, ridge):
         return (self.sigma - price) / (self.low + self.gap / 2 + ridge)
@@ -112,7 +112,8 @@ class Noisy(Broken):
 
 
 class BrokenPair:
-    """A utility whose two goods interact where x_0 + x_1 > 2 edge.
+    """A utility of two goods that can violate its declared curvature bounds, because the goods interact where
+    x_0 + x_1 > 2 * edge.
 
     Along each axis the curvature is then 1 + press, along the diagonal 1 + 2 press; [0.5, 2] is declared.
     """

@@ -65,7 +65,7 @@ class Wire:
         self.agent.receive(codec.decode(data))
 
     def again(self, src, *rounds, asks=False):
-        """Deliver a neighbour's retransmission through the dispatcher."""
+        """Deliver to the agent a retransmission of neighbour ``src``'s messages for these rounds."""
         prefix = codec.Prefix("test", src, 0)
         copies = [codec.encode(prefix, 0, k, "mix", np.zeros(2)) for k in rounds]
         payload = codec.encode_again(asks, copies)

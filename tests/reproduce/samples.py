@@ -1,4 +1,6 @@
-"""Synthetic curves that match the reference values exactly. Tests alter them to make a verdict change."""
+"""Synthetic convergence curves that match the values expected by the reproduction of the thesis. Tests alter
+them to check that a verdict changes.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from vicinal.mechanisms.goods.reproduction.curve import Curve
 from vicinal.mechanisms.goods.reproduction.play import kept
 from vicinal.mechanisms.goods.reproduction.verdicts import AgreedParameters
 
-# Each seed's offset in rounds from the median, so that seed 2 is the median.
+# The number of rounds that each seed's synthetic run takes beyond the expected median. Seed 2 is the median.
 SPREAD = {0: -2, 1: -1, 2: 0, 3: 1, 4: 2}
 FIRST = {"private-goods": 1e4, "public-goods": 40.0}
 NORM = {"private-goods": 1e-3 / 2e-9, "public-goods": 1e-5 / 8e-9}
@@ -27,7 +29,7 @@ NORM = {"private-goods": 1e-3 / 2e-9, "public-goods": 1e-5 / 8e-9}
 
 @cache
 def grid(last: int) -> np.ndarray:
-    """Return the rounds that a curve of this length stores."""
+    """Return the round numbers that a convergence curve stores if its run ends in round ``last``."""
     return np.array([n for n in range(last + 1) if kept(n) or n == last])
 
 
@@ -53,7 +55,9 @@ def curve(case: GoodsCase, reached: int | None, over: str = "lockstep", played: 
 
 
 def fast_enough(case: GoodsCase) -> int:
-    """Return a round count near the reference median, or an eighth of it for tuned parameters."""
+    """Return a number of rounds to convergence that the reproduction accepts for this case. It is near the
+    expected median, or an eighth of that with tuned parameters.
+    """
     rounds = published.MEDIANS[case.mechanism, case.graph, case.dynamics] + SPREAD[case.seed]
     if case.parameters == "tuned":
         return rounds // 8
@@ -74,7 +78,9 @@ def curves() -> dict[GoodsCase, Curve]:
 
 
 def agreed() -> list[AgreedParameters]:
-    """Return the parameters of Table 1, with slightly larger price scales for the other random graphs."""
+    """Return synthetic agreed parameters that match Table 1 of the thesis. Random graphs other than that of
+    the seed ``WITNESS`` get slightly larger price scales.
+    """
     rows = []
     for (mechanism, graph), (eps, delta) in published.TABLE_ONE.items():
         xi, number = 1.0 - float(eps.text), float(delta.text)

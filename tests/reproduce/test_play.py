@@ -1,4 +1,6 @@
-"""Tests that reproduction runs use the thesis' instances and record correct, complete distances."""
+"""Test that the reproduction runs the problems of the thesis, and that it records the distances from the
+equilibrium correctly and completely.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +86,9 @@ def test_a_run_ends_in_the_first_round_within_the_tolerance():
 
 
 def test_every_way_of_running_gives_the_same_curve(tmp_path):
-    """The virtual network, with encoding, delays and the recorder, gives the same bits as lockstep."""
+    """Test that a run over the virtual network, with encoding, delays and the recorder, gives the same
+    convergence curve as a lockstep run, bit for bit.
+    """
     lockstep = play(SMALL)
     loaded = SMALL.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
     run_virtual(loaded.parts("r"), seed=1, directory=tmp_path, protocol=traced)

@@ -1,4 +1,6 @@
-"""Tests that each verdict is "same" for the published numbers and "differs" when one is changed."""
+"""Test the comparison of runs with the thesis. Each verdict must be "same" for the published numbers and
+"differs" when a number is changed.
+"""
 
 from __future__ import annotations
 
@@ -91,7 +93,8 @@ def test_a_curve_that_rises_in_a_straight_line_differs():
 
 
 def test_points_count_for_the_rounds_that_they_stand_for():
-    # The tail has a kink. The fitted slope must not be biased towards the densely sampled section.
+    # This curve changes its slope at round 3000 and is sampled sparsely after that. The fitted slope must not
+    # be biased towards the densely sampled section.
     n = np.arange(4001)
     y = 10.0 ** -(n / 800 + np.maximum(n - 3000, 0) / 400)
     every = np.array([k for k in n if k % (1 if k < 3000 else 16) == 0])

@@ -48,7 +48,9 @@ def ticks(
     seed: int,
     limit: int = 3000,
 ) -> int:
-    """Return the tick after which the profile stays within ``tolerance`` of ``target`` (relative 2-norm)."""
+    """Simulate asynchronous play and return the tick after which the agents' messages stay within
+    ``tolerance`` of ``target``, in the relative 2-norm.
+    """
     rng = np.random.default_rng([seed, 11])
     n, links, respond = _listening(mechanism)
     listener, speaker = links[:, 0], links[:, 1]
@@ -69,7 +71,9 @@ def ticks(
             part[t] = old
             rows = acting if new.shape[0] == n else acting[_speakers(mechanism)]
             part[t][rows] = new[rows]
-        if isinstance(mechanism, Summary):  # the echo q_j is sent by the neighbour phi(j)
+        # The copy of agent j's demand is sent by its neighbour phi(j), so it changes only when that neighbour
+        # acts.
+        if isinstance(mechanism, Summary):
             history[2][t] = np.where(acting[mechanism.tree.phi][:, None], reply[2], history[2][t - 1])
         leaves = acting[speaker] & (rng.random(len(links)) >= weather.loss)
         due = t + rng.integers(1, weather.delay + 1, len(links))
@@ -91,13 +95,14 @@ def _speakers(mechanism: Literal) -> Array:
 
 
 def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], Array], tuple[Array, ...]]]:
-    """Return N, the links (receiver, sender), and a function for the joint response to their last
-    messages.
+    """Return the number of agents, the links as (receiver, sender) pairs, and a function that computes all
+    agents' best responses to the last message received on each link.
     """
     if isinstance(mechanism, Summary):
         tree = mechanism.tree
         own = np.array([tree.at[i, int(tree.phi[i])] for i in range(tree.size)])
-        back = np.array([tree.at[int(tree.phi[j]), j] for j in range(tree.size)])  # phi(j) listens to j
+        # For each agent j, the link on which phi(j), the neighbour that copies j's demand, listens to j.
+        back = np.array([tree.at[int(tree.phi[j]), j] for j in range(tree.size)])
 
         def summary(history: list[Array], stamp: Array) -> tuple[Array, ...]:
             y, down, q = history
@@ -117,7 +122,8 @@ def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], A
 
     def table(history: list[Array], stamp: Array) -> tuple[Array, ...]:
         Y, Q = history
-        proxies = Q[stamp[via], net.hop, np.arange(n)]  # the last q_{n(i,r)}^r that i received
+        # Entry (i, r) is the last copy of r's demand that agent i received from its next hop towards r.
+        proxies = Q[stamp[via], net.hop, np.arange(n)]
         Z = proxies / (mechanism.xi**net.e)[:, :, None]
         Z[np.arange(n), np.arange(n)] = 0.0
         new = mechanism.demand(

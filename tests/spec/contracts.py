@@ -1,4 +1,4 @@
-"""Helpers that compare vicinal's contracts with the reference formulas on the same messages."""
+"""Helpers that compare vicinal's allocation and tax rules with independent formulas on the same messages."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from tests.spec.game import Literal
 
-# The tolerance for rounding: the two implementations add a few terms in different orders.
+# The tolerance for rounding. Vicinal and the tests' independent formulas add a few terms in different orders.
 NEAR = 1e-12
 
 
@@ -23,7 +23,9 @@ def name(i: int) -> str:
 
 
 class One:
-    """An adapter that presents agent i of a reference utility array as a vicinal ``Utility``."""
+    """An adapter that presents agent i's utility, taken from the tests' arrays of all agents' utilities, as a
+    vicinal ``Utility``.
+    """
 
     def __init__(self, v: Utilities, i: int) -> None:
         self.v, self.i = v, i
@@ -55,18 +57,20 @@ class One:
 
 
 def messages(literal: Literal, m: tuple[Array, ...]) -> dict[str, Array]:
-    """Split a reference profile into one message per agent, in vicinal's layout."""
+    """Split the tests' arrays of all agents' messages into one message per agent, in vicinal's layout."""
     return {name(i): game.message(literal, m, i) for i in range(len(m[0]))}
 
 
 def compare(
     literal: Literal, contracts: Mapping[str, Any], hears: Mapping[str, Sequence[str]], m: tuple[Array, ...]
 ) -> None:
-    """Assert that all best responses and outcomes match the reference to the relative tolerance ``NEAR``."""
+    """Assert that vicinal's best responses and outcomes at the messages m match those of the independent
+    implementation ``literal``, to the relative tolerance ``NEAR``.
+    """
     said = messages(literal, m)
     reply = literal.best_response(m)  # type: ignore[arg-type]
     x, p, t = literal.allocation(m), literal.price(m), literal.tax(m)  # type: ignore[arg-type]
-    # Rounding scales with the decoded sums and echoes, which have about this size.
+    # Rounding errors grow with the demands and sums that agents decode from messages. Estimate their size.
     size = max(1.0, game.largest(m), game.largest(reply), float(np.abs(x).max()))
     for i, me in enumerate(sorted(contracts)):
         contract = contracts[me]

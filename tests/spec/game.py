@@ -16,7 +16,9 @@ P = TypeVar("P", bound=tuple[Array, ...])
 
 
 def message(mechanism: Literal, m: P, i: int) -> Array:
-    """Return agent i's message, shape (rows, K), with rows in the order of ``said_by``."""
+    """Extract agent i's message from the profile m of all agents' messages. The result has one column per
+    good, and its rows are in the order of ``mechanism.said_by(i)``.
+    """
     return np.array([m[part][row] for part, row in mechanism.said_by(i)])
 
 
@@ -48,7 +50,9 @@ def utility_of(mechanism: Literal, m: tuple[Array, ...], i: int, rows: Array) ->
 
 
 def gradient(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array, step: float) -> Array:
-    """Return d u_i / d m_i by central differences, which are exact up to rounding for a quadratic u_i."""
+    """Return the gradient of agent i's payoff with respect to its own message. It uses central differences,
+    which are exact up to rounding for a quadratic payoff.
+    """
     result = np.empty(at.shape)
     for cell in np.ndindex(at.shape):
         move = np.zeros(at.shape)
@@ -59,7 +63,9 @@ def gradient(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array, step: 
 
 
 def hessian(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array) -> Array:
-    """Return d^2 u_i / d m_i^2 of a quadratic u_i by second differences with step 1."""
+    """Return the Hessian of agent i's quadratic payoff with respect to its own message, by second differences
+    with step 1.
+    """
     cells = list(np.ndindex(at.shape))
 
     def moved(*which: tuple[int, ...]) -> float:
@@ -117,7 +123,8 @@ def mean(*profiles: tuple[Array, ...]) -> tuple[Array, ...]:
 def rounds(
     mechanism: Literal, target: tuple[Array, ...], tolerance: float, limit: int, memory: int | str = 1
 ) -> int:
-    """Count the rounds of play from zero until the profile is within ``tolerance`` of ``target`` (2-norm).
+    """Count the rounds of best response, starting from all-zero messages, until the messages are within
+    ``tolerance`` of ``target`` in the 2-norm.
 
     ``memory``: the number of rounds averaged over (1: Cournot), or "exponential" for (4.31).
     """

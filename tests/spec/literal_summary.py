@@ -13,12 +13,14 @@ import numpy as np
 from tests.spec.model import Array, Tree, Utilities
 
 Profile = tuple[Array, Array, Array]
-Cell = tuple[int, tuple[int, ...]]  # (index of an array in the profile, row in that array)
+# The position of one message row in the tuple of all agents' messages: (index of the array, index within it).
+Cell = tuple[int, tuple[int, ...]]
 
 
 @dataclass(frozen=True)
 class Summary:
-    """The plain mechanism: price scale delta, capacities c of shape (K,).
+    """An independent implementation of the summary mechanism's "plain" variant, in which all agents have the
+    same weight. The capacities c have shape (K,).
 
     Attributes:
         tree, v: the network.
@@ -47,21 +49,27 @@ class Summary:
         return tuple(rng.normal(0, size, part.shape) for part in self.zero())  # type: ignore[return-value]
 
     def said_by(self, i: int) -> list[Cell]:
-        """Return the profile cells of agent i's message: y_i, then n_i^j and q_i^j in ascending
-        order of j.
+        """Return the positions of agent i's message rows in the message profile. Its demand y_i comes first,
+        then its subtree sums n_i^j, then its copies q_i^j of demands, each in ascending order of the
+        neighbour j.
         """
         edges = [(1, (self.tree.at[i, j],)) for j in self.tree.near[i]]
         return [(0, (i,)), *edges, *((2, (int(j),)) for j in np.flatnonzero(self.tree.phi == i))]
 
     def B(self, m: Profile) -> Array:
-        """Return B_i^j = y_j + sum over k in N(j), k != i of n_j^k, for every edge (i, j)."""
+        """Return, for every edge (i, j), the total demand on j's side of the tree according to j's message.
+
+        The formula is B_i^j = y_j + sum over k in N(j), k != i of n_j^k.
+        """
         y, n, _ = m
         result = y[self.tree.head].copy()
         np.add.at(result, self.tree.into, n[self.tree.out_of])
         return result
 
     def A(self, m: Profile) -> Array:
-        """Return each agent's estimate of the others' total demand, A_i = sum over j in N(i) of B_i^j."""
+        """Return each agent's estimate A_i of the others' total demand: the sum of ``B`` over its
+        neighbours.
+        """
         result = np.zeros_like(m[0])
         np.add.at(result, self.tree.tail, self.B(m))
         return result
@@ -76,11 +84,13 @@ class Summary:
         return (q + A) / self.delta
 
     def linear(self, m: Profile) -> Array:
-        """Return the linear tax term p_i.(x_i - c/N) of every agent."""
+        """Return every agent's payment for the amount above an equal share, p_i.(x_i - c/N)."""
         return (self.price(m) * (self.allocation(m) - self.c / self.size)).sum(axis=1)
 
     def squares(self, m: Profile) -> Array:
-        """Return each agent's penalty: the sums over j of |n_i^j - B_i^j|^2 and |q_i^j - y_j|^2."""
+        """Return each agent's tax penalty for relaying inaccurately. It adds the squared errors of the
+        agent's subtree sums, |n_i^j - B_i^j|^2, and of its copies of demands, |q_i^j - y_j|^2.
+        """
         total = np.zeros(self.size)
         np.add.at(total, self.tree.tail, np.square(m[1] - self.B(m)).sum(axis=1))
         np.add.at(total, self.tree.phi, np.square(m[2] - m[0]).sum(axis=1))
@@ -90,14 +100,18 @@ class Summary:
         return self.linear(m) + self.squares(m)
 
     def demand(self, A: Array, q: Array) -> Array:
-        """Return the best-response demands, given the others' total demand A and the echo q."""
+        """Return each agent's best-response demand, given the others' total demand A and a neighbour's copy q
+        of the agent's own demand.
+        """
         return A / (self.size - 1) - self.c / self.size + self.v.demand(self.price_at(A, q))
 
     def best_response(self, m: Profile) -> Profile:
         return self.demand(self.A(m), m[2]), self.B(m), m[0].copy()
 
     def nash_of(self, y: Array) -> Profile:
-        """Return the profile with the demands y in which all sums and echoes are accurate."""
+        """Return the message profile in which the agents demand y and relay all sums and demands
+        accurately.
+        """
         return y, np.array([y[behind].sum(axis=0) for behind in self.tree.behind]), y.copy()
 
     def nash(self, x: Array, multiplier: Array) -> Profile:
@@ -107,7 +121,9 @@ class Summary:
 
 @dataclass(frozen=True)
 class Weighted(Summary):
-    """The weighted variant. The weights w, shape (N,), lie in (0, 1/2) and sum to 1."""
+    """The "weighted" variant of the summary mechanism. The agents' weights w, shape (N,), lie in (0, 1/2) and
+    sum to 1.
+    """
 
     w: Array = None  # type: ignore[assignment]
 
@@ -127,7 +143,9 @@ class Weighted(Summary):
 
 @dataclass(frozen=True)
 class AnchoredPrivate(Weighted):
-    """The anchored variant for private goods, with the extra tax (1 - w_i)/(2 delta) |q - y_i|^2."""
+    """The "anchored" variant of the summary mechanism for private goods. It adds the tax (1 - w_i)/(2 delta)
+    |q - y_i|^2 on the gap between a demand y_i and a neighbour's copy q of it.
+    """
 
     @property
     def rho(self) -> Array:
@@ -144,7 +162,9 @@ class AnchoredPrivate(Weighted):
 
 @dataclass(frozen=True)
 class AnchoredPublic(AnchoredPrivate):
-    """The anchored variant for public goods. The capacities c are unused and should be zero."""
+    """The summary mechanism's "anchored" variant for public goods. The inherited capacities c are unused and
+    should be zero.
+    """
 
     @property
     def rho(self) -> Array:

@@ -1,4 +1,5 @@
-"""Reference formulas for private and public goods with full tables of proxies (docs/mechanism.md).
+"""Independent formulas for the private-goods and public-goods mechanisms, in which each message holds a proxy
+(a damped copy) of every agent's demand (docs/mechanism.md).
 
 A message profile is a pair (Y, Q) of shapes (N, K) and (N, N, K). Y[i] is y_i, and Q[i, r] is q_i^r, agent
 i's proxy of y_r. Methods take a whole profile and return values for all agents.
@@ -14,7 +15,8 @@ import numpy as np
 from tests.spec.model import Array, Net, Utilities
 
 Profile = tuple[Array, Array]
-Cell = tuple[int, tuple[int, ...]]  # (index of an array in the profile, row in that array)
+# The position of one message row in the tuple of all agents' messages: (index of the array, index within it).
+Cell = tuple[int, tuple[int, ...]]
 
 
 @dataclass(frozen=True)
@@ -40,12 +42,16 @@ class Table:
 
     @property
     def echo(self) -> Array:
-        """The power of xi by which each agent's echoed demand is divided, shape (N,)."""
+        """The exponent of the damping xi that each agent undoes when a neighbour relays the agent's own
+        demand back to it, shape (N,).
+        """
         return np.ones(self.net.size) if self.printed else self.net.g
 
     @cached_property
     def _powers(self) -> tuple[Array, Array]:
-        """The damping of proxies, xi^e(i,r) of shape (N, N, 1), and of echoes, xi^g_i of shape (N, 1)."""
+        """The factors by which relayed demands are damped on arrival: xi^e(i,r), shape (N, N, 1), for the
+        other agents' demands, and xi^g_i, shape (N, 1), for an agent's own.
+        """
         return (self.xi**self.net.e)[:, :, None], (self.xi**self.echo)[:, None]
 
     def zero(self) -> Profile:
@@ -57,11 +63,15 @@ class Table:
         return rng.normal(0, size, Y.shape), rng.normal(0, size, Q.shape)
 
     def said_by(self, i: int) -> list[Cell]:
-        """Return the profile cells of agent i's message: y_i, then q_i^r for r = 0..N-1."""
+        """Return the positions of agent i's message rows in the message profile: its demand y_i, then its
+        copy q_i^r of the demand of each agent r = 0..N-1.
+        """
         return [(0, (i,)), *((1, (i, r)) for r in range(self.net.size))]
 
     def decoded(self, Q: Array) -> tuple[Array, Array]:
-        """Return each agent's decoded echo Z_i^i and decoded sum S_i of the other demands, shapes (N, K)."""
+        """Decode the relayed demands Q. Return each agent's own demand as relayed back to it (Z_i^i) and its
+        sum of the others' demands (S_i), both of shape (N, K).
+        """
         n = self.net.size
         Z = Q[self.net.hop, np.arange(n)] / self._powers[0]
         own = Q[self.net.hop.diagonal(), np.arange(n)] / self._powers[1]
@@ -69,7 +79,9 @@ class Table:
         return own, Z.sum(axis=1)
 
     def squares(self, i: int, Y: Array, Q: Array) -> float:
-        """Return the sum of the three quadratic penalties in agent i's tax."""
+        """Return agent i's tax penalty: the squared errors in its relayed copies of its own demand, its
+        neighbours' demands and all other demands.
+        """
         total = np.square(Q[i, i] - self.xi * Y[i]).sum()
         for r in range(self.net.size):
             if r in self.net.near[i]:
@@ -79,7 +91,9 @@ class Table:
         return float(total)
 
     def demand(self, own: Array, S: Array) -> Array:
-        """Return the best-response demands, given the echoes Z_i^i and the sums S_i."""
+        """Return each agent's best-response demand, given its own demand as relayed back to it and the sum S
+        of the others' demands.
+        """
         raise NotImplementedError
 
     def best_response(self, m: Profile) -> Profile:
@@ -87,16 +101,20 @@ class Table:
         return new, self.proxies(*m, new)
 
     def proxies(self, Y: Array, Q: Array, new: Array) -> Array:
-        """Return the proxies of all best responses, given the new demands."""
+        """Return the damped copies of demands that all agents relay in their best responses. ``new`` holds
+        the demands of those responses.
+        """
         n = self.net.size
-        farther = Q[self.net.hop, np.arange(n)]  # q_{n(i,r)}^r
+        # Entry (i, r) is the copy of r's demand held by i's next hop towards r.
+        farther = Q[self.net.hop, np.arange(n)]
         R = np.where(self.net.listens[:, :, None], Y[None], farther)
         R[np.arange(n), np.arange(n)] = new
         return self.xi * R
 
     def nash_of(self, Y: Array) -> Profile:
-        """Return the profile with the demands Y and accurate proxies: q_i^r = xi^d(i,r) y_r, q_i^i
-        = xi y_i.
+        """Return the message profile in which the agents demand Y and relay all demands accurately.
+
+        The relayed copies are q_i^r = xi^d(i,r) y_r and q_i^i = xi y_i.
         """
         power = self.xi ** np.where(np.eye(self.net.size, dtype=bool), 1, self.net.d)
         return Y, power[:, :, None] * Y[None]
@@ -133,7 +151,10 @@ class Private(Table):
         return new if self.without_share else new - self.c / n
 
     def nash(self, x: Array, multiplier: Array) -> Profile:
-        """Return the Nash profile, with y_i = ((N-1)/N)(x_i* - c/N) + delta lambda*/N (erratum E4)."""
+        """Return the equilibrium messages for the optimal allocation x* and the clearing prices lambda*.
+
+        The demands are y_i = ((N-1)/N)(x_i* - c/N) + delta lambda*/N (erratum E4).
+        """
         n = self.net.size
         return self.nash_of((n - 1) / n * (x - self.c / n) + self.delta * multiplier / n)
 
@@ -162,5 +183,8 @@ class Public(Table):
         return n * self.v.demand(b, n**2 * delta * xi**2) - S
 
     def nash(self, x: Array, mu: Array) -> Profile:
-        """Return the Nash profile, with y_i = x* + mu_i*/(delta N)."""
+        """Return the equilibrium messages for the optimal level x* and the personal prices mu*.
+
+        The demands are y_i = x* + mu_i*/(delta N).
+        """
         return self.nash_of(x + mu / (self.delta * self.net.size))

@@ -33,7 +33,9 @@ def hops(listens: list[list[int]], start: int) -> list[float]:
 
 
 class Net:
-    """A directed graph with its distances, next hops and echo delays. Ties go to the smallest id."""
+    """A directed graph with its distances, its next hops, and the delay with which each agent's demand is
+    relayed back to it. Ties between next hops go to the smallest id.
+    """
 
     def __init__(self, graph: nx.Graph) -> None:
         both = nx.DiGraph(graph)
@@ -50,14 +52,16 @@ class Net:
                     self.hop[i, i] = min(self.near[i], key=lambda j, i=i: (self.d[j, i], j))
                 else:
                     self.hop[i, r] = min(j for j in self.near[i] if self.d[j, r] == self.d[i, r] - 1)
-        # g_i = d(n(i,i), i), and e(i,r) = max(1, d(i,r) - 1)
+        # The exponents of the damping in relayed demands. g_i = d(n(i,i), i) applies to agent i's own demand,
+        # and e(i,r) = max(1, d(i,r) - 1) to agent r's. Here d is the distance and n the next hop.
         self.g = np.array([self.d[self.hop[i, i], i] for i in range(n)])
         self.e = np.maximum(1, self.d - 1)
         self.diameter = int(self.d.max())
 
 
 class Tree:
-    """A spanning tree with an echoing neighbour phi(i) per agent, and indices for the sums on its edges.
+    """A spanning tree, with indices for the sums of demands that are sent along its edges. Each agent i has
+    one neighbour phi(i) that sends i's demand back to it.
 
     Attributes:
         edges: all (i, j) with j in N(i), sorted: the index of n_i^j.
@@ -72,9 +76,10 @@ class Tree:
         self.edges = [(i, j) for i in range(self.size) for j in self.near[i]]
         index = {edge: k for k, edge in enumerate(self.edges)}
         self.at = index
-        self.tail = np.array([i for i, _ in self.edges])  # i of n_i^j
-        self.head = np.array([j for _, j in self.edges])  # j of n_i^j
-        # B_i^j sums n_j^k over k in N(j), k != i: pairs (row of n_i^j, row of n_j^k).
+        self.tail = np.array([i for i, _ in self.edges])  # the agent i of each edge (i, j)
+        self.head = np.array([j for _, j in self.edges])  # the neighbour j of each edge (i, j)
+        # Pair each edge (i, j) with every onward edge (j, k), k != i. The total demand behind j (B_i^j)
+        # includes the sums n_j^k on those onward edges.
         pairs = [(index[i, j], index[j, k]) for i, j in self.edges for k in self.near[j] if k != i]
         self.into = np.array([a for a, _ in pairs], dtype=int)
         self.out_of = np.array([b for _, b in pairs], dtype=int)
@@ -158,7 +163,7 @@ class LogCosh:
         """Return all demands to full precision, by Newton's method safeguarded with bisection."""
         low = self.low + np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))[:, None]
         bend, target = self.high - self.low, self.s - P
-        # Solve low x + bend tanh x = target. The bracket follows from |tanh x| < 1.
+        # Solve low x + bend tanh x = target. Because |tanh x| < 1, the root lies between these two bounds.
         left, right = (target - bend) / low, (target + bend) / low
         x = target / (low + bend)
         for _ in range(200):
@@ -206,7 +211,8 @@ def rotated(n: int, goods: int, low: float, high: float, seed: int) -> Quadratic
 
 
 def private_optimum(v: Utilities, c: Array) -> tuple[Array, Array]:
-    """Return (x*, lambda*) with grad v_i(x_i) = lambda for all i and sum x = c.
+    """Return the optimal allocation x* of private goods and the clearing prices lambda*. Every agent's
+    marginal value equals lambda*, and the shares add up to the capacities c.
 
     Newton's method on lambda needs one step for quadratic utilities.
     """
@@ -229,7 +235,9 @@ def _slopes(v: Utilities, X: Array) -> Array:
 
 
 def public_optimum(v: Utilities) -> tuple[Array, Array]:
-    """Return (x*, mu*) with sum_i grad v_i(x) = 0 and mu_i = grad v_i(x), by a damped Newton method."""
+    """Return the optimal level x* of a public good and the agents' marginal values mu* at that level, which
+    sum to zero. The solver is a damped Newton method.
+    """
     n, goods = v.s.shape
     x = np.zeros(goods)
     for _ in range(200):

@@ -32,7 +32,8 @@ def summary(kind: str):
     tree, v = Tree(random_tree(40, 0)), thesis(40, 0)
     a = 1 / v.curvature[0]
     if kind == "plain":
-        # The plain variant slows down as N max a / 2 grows, so use only 12 agents.
+        # The "plain" variant slows down as the number of agents times their largest inverse curvature grows,
+        # so use only 12 agents.
         tree, v = Tree(random_tree(12, 0)), thesis(12, 0)
         mechanism = Summary(tree, v, 1.02 * 12 * float((1 / v.curvature[0]).max()) / 2, C)
     elif kind == "weighted":
@@ -73,7 +74,9 @@ def test_without_delay_and_loss_a_tick_is_a_round(name):
 
 @pytest.mark.parametrize("name", ["private", "public", "anchored private", "anchored public"])
 def test_a_storm_costs_about_ten_ticks_a_round(name):
-    """A message is about 15 ticks old when replaced (half the ticks idle, mean delay 10.5, 30 % loss).
+    """Test that asynchronous play under faults needs about ten ticks per round of synchronous play. A message
+    is about 15 ticks old when replaced: agents idle in half the ticks, the mean delay is 10.5, and 30 % are
+    lost.
 
     Reference values: 462-509 ticks for 53 rounds, 239-275 for 28, and 168-176 for 17.
     """

@@ -14,7 +14,7 @@ from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.mechanisms.testing import Contraction, check_mechanism, samples
 from vicinal.mechanisms.testing.mechanisms import LAWS
 
-ETA = 26.0  # curvatures of ``thesis`` lie in [1/25, 25]
+ETA = 26.0  # the utilities that ``thesis`` samples have curvatures in [1/25, 25]
 GRAPHS = {
     "tree": binary_tree(15),
     "er": erdos_renyi(12, 0.3, 2),
@@ -46,7 +46,8 @@ def test_the_bound_is_that_of_section_4(name, kind, mode):
         h = float(v.curvature[0][i])
         ends = (h, h) if mode == "tuned" else (1 / ETA, ETA)
         rows += [row_y(net, i, kind, got.xi, got.delta, 1 / e if kind == "private" else e) for e in ends]
-    # S_i - (N-1) is of order 1 - xi >= 1e-5, and the reference sum has a rounding error of 1e-16 N.
+    # The tolerance allows for cancellation in the test's formula. Its sum of decoding weights S_i has a
+    # rounding error of 1e-16 N, and exceeds N-1 only by the order of 1 - xi >= 1e-5.
     assert got.bound == pytest.approx(max(got.xi, *rows), rel=1e-9)
     assert got.bound < 1
 
@@ -87,7 +88,9 @@ UTILITIES = {
 def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind, utilities):
     drawn = UTILITIES[utilities](hears)
     if utilities == "woven" and len(hears) < 5:
-        drawn = samples.woven(hears, eta=1.2)  # a_high / a_low has to be below N - 1
+        # For a contraction, the ratio of the highest to the lowest curvature must be below N - 1, for N
+        # agents.
+        drawn = samples.woven(hears, eta=1.2)
     routes = samples.routes(hears)
     rules = {"mechanism": f"{kind}-goods", "eta": 6.0, "parameters": "tuned", "unguaranteed": False}
     certificate = foreseen([(routes[i], drawn[i]) for i in sorted(hears)], rules)
@@ -95,5 +98,5 @@ def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind
     others = set(LAWS) - {"well formed", "contraction"}
     report = check_mechanism(build(kind, certificate), hears, drawn, contraction=claim, without=others)
     report.raise_if_broken()
-    # The bound is tight: it equals xi, and the proxy rows contract by exactly xi.
+    # The contraction bound is tight: it equals the damping xi, and relayed demands contract by exactly xi.
     assert report["contraction"].number == pytest.approx(certificate.bound, rel=1e-6)

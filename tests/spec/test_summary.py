@@ -39,7 +39,8 @@ TREES = {"random": random_tree(9, 1), "path": nx.path_graph(6), "star": nx.star_
 def log_cosh(
     n: int, seed: int, ratio: float, kind: str, shares: tuple[float, ...] = (), goods: int = 1
 ) -> LogCosh:
-    """Sample log-cosh utilities with k_hi/k_lo in [1.2, ratio], where k = -1/v'' (private) or -v'' (public).
+    """Sample log-cosh utilities in which each agent's k varies by a factor between 1.2 and ``ratio``. k is
+    the inverse curvature -1/v'' for private goods, and the curvature -v'' for public goods.
 
     ``shares`` gives the first agents' fractions of the sum of all midpoints.
     """
@@ -54,7 +55,9 @@ def log_cosh(
 
 
 def uneven(a: Array, shares: tuple[float, ...]) -> Array:
-    """Rescale the first entries so that they make up these fractions of the sum."""
+    """Return a copy of ``a`` whose leading entries are changed to make up the fractions ``shares`` of its
+    sum.
+    """
     a, k = a.copy(), len(shares)
     if k:
         a[:k] = np.array(shares) / (1 - sum(shares)) * a[k:].sum()
@@ -62,7 +65,9 @@ def uneven(a: Array, shares: tuple[float, ...]) -> Array:
 
 
 def ranges(v: Utilities, kind: str) -> tuple[Array, Array]:
-    """Return each agent's range of k: the curvature for public goods, its inverse for private goods."""
+    """Return each agent's lower and upper bounds on its curvature (public goods) or on its inverse curvature
+    (private goods).
+    """
     low, high = v.curvature
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
 
@@ -160,7 +165,8 @@ def test_gradient_vanishes_for_a_utility_that_is_not_quadratic(kind):
     m = mechanism.random(np.random.default_rng(1), 5.0)
     reply = mechanism.best_response(m)
     for i in range(tree.size):
-        # The tolerance covers the truncation error, step^2 v''', and the rounding of u divided by the step.
+        # The tolerance covers both errors of the finite difference: truncation (step^2 times the third
+        # derivative), and the payoff's rounding error divided by the step.
         slope = game.gradient(mechanism, m, i, game.message(mechanism, reply, i), 1e-4)
         assert np.abs(slope).max() <= 3e-7
 
@@ -239,7 +245,9 @@ def test_the_chosen_neighbour_may_be_any(kind):
 
 
 def test_equal_weights_give_back_the_plain_mechanism():
-    """The two variants agree if demands and delta are both scaled by (N-1)/N."""
+    """Test that the "weighted" variant with equal weights matches the "plain" variant, once demands and the
+    price scale delta are both scaled by (N-1)/N.
+    """
     tree = Tree(TREES["random"])
     n, v = tree.size, thesis(tree.size, 3)
     weighted = Weighted(tree, v, 40.0, C[1], np.full(n, 1 / n))
@@ -256,7 +264,9 @@ def test_equal_weights_give_back_the_plain_mechanism():
 
 
 def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]:
-    """Return the weights of y_i, n_i^j and q_{phi(i)}^i in the weighted maximum norm."""
+    """Return the weights that the weighted maximum norm gives to the three parts of the messages: demands,
+    sums of demands over subtrees, and copies of neighbours' demands.
+    """
     n = mechanism.size
     w = mechanism.w if isinstance(mechanism, Weighted) else np.ones(n)
     tree = mechanism.tree
@@ -268,7 +278,9 @@ def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]
 
 
 def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
-    """Return the weighted Jacobian row sum of y_i, for k = -1/v'' (private) or -v'' (public)."""
+    """Return the weighted Jacobian row sum of agent i's best-response demand. k is its inverse curvature
+    -1/v'' for private goods, and its curvature -v'' for public goods.
+    """
     n, delta = mechanism.size, mechanism.delta
     others = [r for r in range(n) if r != i]
     if not isinstance(mechanism, Weighted):
@@ -282,7 +294,9 @@ def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
 
 
 def limit(mechanism: Summary, i: int, k: float) -> float:
-    """Return the limit of ``y_row`` as kappa -> 1."""
+    """Return agent i's contraction bound: the limit of its Jacobian row sum ``y_row`` as the norm's per-hop
+    factor kappa tends to 1.
+    """
     n, delta = mechanism.size, mechanism.delta
     if not isinstance(mechanism, Weighted):
         return max(1 - (n - 2) * k / delta, n * k / delta - 1)
@@ -298,7 +312,8 @@ def limit(mechanism: Summary, i: int, k: float) -> float:
 def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     tree = Tree(TREES[name])
     mechanism = make(kind, tree, thesis(tree.size, 3))
-    if isinstance(mechanism, Weighted):  # avoid the best delta, at which the anchored rows are zero
+    # Avoid the best price scale, at which the Jacobian's rows for demands are zero in the anchored variants.
+    if isinstance(mechanism, Weighted):
         mechanism = replace(mechanism, delta=1.3 * mechanism.delta)
     k = ranges(mechanism.v, kind)[0]
     kappa = 1.05
@@ -337,13 +352,14 @@ def test_no_step_ever_stretches_the_weighted_norm_by_more_than_the_checkable_num
             rng.choice([-1.0, 1.0], part.shape) * w[:, None] if k % 2 else rng.normal(size=part.shape)
             for part, w in zip(one, weights, strict=True)
         ]
-        if k % 4 == 1:  # moving all entries in the same direction attains the row sums
+        # Sometimes move all message entries in the same direction, which attains the Jacobian's row sums.
+        if k % 4 == 1:
             signs = [np.abs(part) for part in signs]
         other = tuple(part + step * sign for part, sign in zip(one, signs, strict=True))
         before, after = norm(one, other), norm(mechanism.best_response(one), mechanism.best_response(other))
         worst = max(worst, after / before)
     assert worst <= bound * (1 + 1e-9)
-    assert worst > 0.5 * bound  # the bound is tight within a factor of 2
+    assert worst > 0.5 * bound  # the contraction bound is tight within a factor of 2
 
 
 @pytest.mark.parametrize(("name", "radius"), [("binary", 2.7), ("path", 2.0), ("star", 3.6)])
@@ -384,7 +400,12 @@ def test_water_filling_caps_and_shares_the_rest_in_proportion():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_anchored_bound_is_the_own_condition_number(seed):
-    """L <= max (k_hi - k_lo)/(k_hi + k_lo) for w = mid/delta; and L < 1 iff G < 2(1-w)/(1-2w) or w >= 1/2."""
+    """Test that the anchored variant's contraction bound L is limited by how much each agent's own curvature
+    varies.
+
+    For w = mid/delta, L <= max (k_hi - k_lo)/(k_hi + k_lo). Also, L < 1 if and only if G < 2(1-w)/(1-2w) or w
+    >= 1/2.
+    """
     rng = np.random.default_rng(seed)
     tree = Tree(random_tree(8, seed))
     v = log_cosh(8, seed, 10.0, "anchored private", (0.9,) if seed % 2 else ())
@@ -418,7 +439,7 @@ def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     a = 1 / v.curvature[0]
     deltas = (1.02 * n * ETA / 2, 1.02 * n * a.max() / 2, 1.5 * a.sum())
     taken = [relative_rounds(Summary(tree, v, float(delta), C[1]), 6000) for delta in deltas]
-    # The first two reference counts are rounded up to multiples of five.
+    # The expected round counts r1 and r2 are rounded up to multiples of five, so round the measured ones too.
     assert [5 * math.ceil(taken[0] / 5), 5 * math.ceil(taken[1] / 5), taken[2]] == [r1, r2, r4]
 
 
@@ -442,7 +463,10 @@ def test_weighted_takes_the_tabled_rounds_on_other_graphs(graph, rounds):
 
 @pytest.mark.parametrize(("n", "rounds", "L"), [(31, 137, 0.818), (127, 29, 0.273)])
 def test_weighted_with_the_recommended_cap_on_small_trees(n, rounds, L):
-    """The reference counts 73 (L = 0.69) and 43 (L = 0.27) need caps of 0.39 and 0.21, not 0.45."""
+    """Test the "weighted" variant's contraction bound L and round count with the default weight cap of 0.45.
+
+    The reference counts of 73 rounds (L = 0.69) and 43 (L = 0.27) need caps of 0.39 and 0.21 instead.
+    """
     mechanism = make("weighted", Tree(binary_tree(n)), thesis(n, 0))
     assert max(limit(mechanism, i, 1 / mechanism.v.curvature[0][i]) for i in range(n)) == pytest.approx(
         L, abs=5e-4
@@ -457,7 +481,8 @@ def test_weighted_is_slow_where_the_cap_is_active_and_slower_near_one_half():
     a = uneven(rng.uniform(0.2, 1, 60), (0.6,))
     v = diagonal((-1 / (2 * a))[:, None], rng.uniform(10, 20, (60, 1)))
     taken = [relative_rounds(make("weighted", tree, v, cap)) for cap in (0.49, 0.45, 0.40)]
-    # The reference counts, measured on another random tree, are 660, 139 and 143 rounds.
+    # The expected round counts for these three weight caps are 660, 139 and 143, measured on another random
+    # tree.
     assert taken[0] == pytest.approx(660, rel=0.05)
     assert taken[1] == pytest.approx(139, rel=0.05)
     assert taken[2] < 150
@@ -499,19 +524,22 @@ def test_anchored_is_exact_after_diameter_plus_one_rounds(name, kind, share):
             (np.abs(m[0] - nash[0]).max(), np.abs(mechanism.allocation(m) - x).max(), game.distance(m, nash))
         )
     y, allocation, whole = np.array(off).T
-    # Allow for rounding in sums of N numbers as large as the largest entry.
+    # Allow for rounding in sums over all agents, whose terms can be as large as the largest message entry.
     rounding = 1e-13 * game.largest(nash)
     assert y[0] <= 10 * rounding
     assert allocation[D - 1] <= 10 * rounding
     assert whole[D] <= 1e-12 * size
     if D > 1:
-        assert whole[D - 1] > 1e-9 * size  # the profile is not yet exact one round earlier
+        # After only D rounds, where D is the tree's diameter, the messages are not yet at the equilibrium.
+        assert whole[D - 1] > 1e-9 * size
         assert allocation[D - 2] > 1e-9 * np.abs(x).max()
 
 
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
-    """With curvature estimates wrong by factors of 0.7 to 1.4, round counts stay in the reference ranges."""
+    """Test that the rounds to convergence stay in the expected range for each tree when the agents' curvature
+    estimates are wrong by factors of 0.7 to 1.4.
+    """
     for graph, low, high in (
         (nx.balanced_tree(3, 4), 23, 41),
         (nx.path_graph(40), 79, 141),
@@ -524,7 +552,7 @@ def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
         c = 0 * C[1] if kind == "anchored public" else C[1]
         variant = AnchoredPublic if kind == "anchored public" else AnchoredPrivate
         mechanism = variant(tree, v, float(estimate.sum()), c, estimate / estimate.sum())
-        # Allow 10 %, because the reference ranges come from other samples.
+        # Allow 10 %, because the expected ranges of round counts were measured on other random samples.
         assert 0.9 * low <= relative_rounds(mechanism) <= 1.1 * high
 
 
@@ -541,7 +569,10 @@ def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
 
 @pytest.mark.parametrize("kind", ["plain", "weighted"])
 def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
-    """The reference counts for an accuracy of 1e-6 are 96 rounds (plain) and 111 (weighted)."""
+    """Test that play with log-cosh utilities comes within 1e-6 of the optimum in 130 rounds.
+
+    The reference counts are 96 rounds for the plain variant and 111 for the weighted one.
+    """
     tree = Tree(binary_tree(255))
     mechanism = make(kind, tree, log_cosh(255, 0, 6.0, kind))
     x, m = solution(mechanism)[0], mechanism.zero()
@@ -553,7 +584,10 @@ def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 @pytest.mark.parametrize("seed", range(2))
 def test_anchored_play_of_two_goods_that_do_not_separate(kind, seed):
-    """For two goods and condition number 4, the reference is 50-82 rounds at diameters of 12-18."""
+    """Test that the anchored variants converge for two non-separable goods with condition number 4.
+
+    The reference counts are 50-82 rounds on trees with diameters of 12-18.
+    """
     tree = Tree(random_tree(30, seed))
     mechanism = make(kind, tree, rotated(30, 2, 0.5, 2.0, seed))
     x, m = solution(mechanism)[0], mechanism.zero()
@@ -573,7 +607,9 @@ def test_two_agents_suffice_for_the_anchored_variant_only():
 
 
 def test_quadratic_utilities_are_not_assumed_anywhere_in_the_solver():
-    """private_optimum and public_optimum solve their first order conditions."""
+    """Test that ``private_optimum`` and ``public_optimum`` satisfy the first-order conditions for log-cosh
+    utilities.
+    """
     for kind in ("anchored private", "anchored public"):
         v = log_cosh(12, 2, 4.0, kind, goods=2)
         x, price = private_optimum(v, C[2])

@@ -1,5 +1,5 @@
-"""Tests of vicinal's summary contracts against the reference formulas, with the parameters that agents
-derive.
+"""Tests of the summary mechanism's allocation and tax rules against independently written formulas. They use
+the parameters that the agents derive themselves.
 """
 
 from __future__ import annotations
@@ -41,7 +41,9 @@ def rules(kind):
 
 
 def known(v, kind, i):
-    """Return agent i's eigenvalue bounds: of -Hess v for public goods, of its inverse for private goods."""
+    """Return bounds on agent i's curvature (the eigenvalues of -Hess v) for public goods, or on its inverse
+    curvature for private goods.
+    """
     low, high = contracts.One(v, i).curvature
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
 
@@ -51,7 +53,9 @@ def hears_of(graph):
 
 
 def lives(graph, v, kind):
-    """Run the set-up protocols and return each agent's (tree, position, contribution)."""
+    """Run the protocols that precede play. Return, for each agent, its view of the spanning tree, its
+    position in that tree, and the curvature bounds that it contributed.
+    """
 
     def life(i):
         me = contracts.name(i)
@@ -64,7 +68,9 @@ def lives(graph, v, kind):
 
 
 def pair(graph, v, kind):
-    """Return the reference mechanism on the agents' tree, vicinal's contracts, and their parameters."""
+    """Build the summary mechanism twice on the same spanning tree. Return the tests' independent
+    implementation, vicinal's contract for each agent, and each agent's parameters.
+    """
     found = lives(graph, v, kind)
     names = sorted(found)
     n, public = len(names), kind == "anchored public"
@@ -114,7 +120,8 @@ def test_weights_price_scale_and_bound_are_those_of_the_literal_choice(instance)
         np.testing.assert_allclose(mine.weight, w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.rest, 1 - w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.delta, literal.delta, rtol=1e-13)
-        # Agents bound L from aggregates, so their value may exceed the exact one but must not be below it.
+        # Agents compute the contraction bound L from network-wide aggregates. Their value may exceed the
+        # exact one, but must not be below it.
         assert mine.limit >= L - 1e-14
         assert mine.limit < 1 or L >= 1
 
@@ -128,7 +135,7 @@ def residual_of(mine, hears, said):
 
 
 def unit(literal):
-    """Return the ratio of vicinal's norm to the reference norm.
+    """Return the constant ratio of vicinal's norm of messages to the norm in the tests' independent formulas.
 
     For the plain variant the reference has weights 1, while vicinal has 1/N and rescales y by N/(N-1).
     """
@@ -137,7 +144,9 @@ def unit(literal):
 
 
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
-    """The equality at kappa = 1 shows that some agent measures each entry of the profile."""
+    """Test that the agents' residuals together give the weighted norm (kappa = 1) of the best responses minus
+    the messages. This shows that every message entry is measured by some agent.
+    """
     _, hears, literal, mine, _ = instance
     weights = norm_weights(literal, 1.0)
     for seed in range(3):
@@ -151,7 +160,9 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
 
 
 def test_the_residual_promises_the_allocation(instance):
-    """|x - x*| <= amplification x residual for 30 random profiles and, with quadratics, in the worst case."""
+    """Test that the allocation error is at most ``amplification`` times the residual. The test uses 30 random
+    message profiles and, for quadratic utilities, the profile with the largest error per residual.
+    """
     _, hears, literal, mine, agreed = instance
     x, _, nash = solution(literal)
     factor = next(iter(agreed.values())).amplification
@@ -165,15 +176,16 @@ def test_the_residual_promises_the_allocation(instance):
         off = np.abs(literal.allocation(m) - x).max()
         assert off <= factor * residual_of(mine, hears, contracts.messages(literal, m)) * (1 + 1e-9)
     if isinstance(literal.v, Quadratics):
-        # x - x* = X (m - m*) and beta(m) - m = (J - 1)(m - m*), so the worst x for residuals below 1 is a
-        # row sum of X (J - 1)^-1 with the weights of the norm.
+        # Compute the largest allocation error for residuals up to 1. A message error e causes the allocation
+        # error X e and the residual (J - 1) e, where J is the best response's Jacobian. The answer is thus
+        # the largest row sum of X (J - 1)^-1, with the weights of the norm.
         size = game.flat(literal.zero()).size
         rest = literal.allocation(literal.zero())
         X = np.array([(literal.allocation(game.unflat(literal, e)) - rest)[:, 0] for e in np.eye(size)]).T
         weights = np.concatenate(norm_weights(literal, 1.0)) / unit(literal)
         worst = (np.abs(X @ np.linalg.inv(game.jacobian(literal) - np.eye(size))) * weights).sum(axis=1).max()
         assert worst <= factor * (1 + 1e-9)
-        assert worst > factor / 5  # the bound is tight within a factor of 5
+        assert worst > factor / 5  # the bound on the allocation error is tight within a factor of 5
 
 
 @pytest.mark.parametrize("kind", VARIANTS[2:])

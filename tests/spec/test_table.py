@@ -1,4 +1,6 @@
-"""Tests that the reference formulas for full tables have the documented equilibria, bounds and errata."""
+"""Test that the independent formulas for private and public goods (``literal_table``) have the documented
+equilibria and contraction bounds, and confirm the errata of the thesis.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +74,8 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(case):
     for i in (0, mechanism.net.size - 1):
         own = game.message(mechanism, reply, i)
         slope = game.gradient(mechanism, m, i, own, 8.0)
-        # The payoff is quadratic, so the only error is its rounding (at a size of 1e5) over the step of 8.
+        # The payoff is quadratic, so the finite difference has only a rounding error: that of a payoff near
+        # 1e5, divided by the step of 8.
         scale = max(1.0, abs(game.utility_of(mechanism, m, i, own)))
         assert np.abs(slope).max() <= 1e-12 * scale
 
@@ -189,7 +192,8 @@ def test_e4_nash_demand_without_the_equal_share_is_no_fixed_point():
 
 @pytest.mark.parametrize(("delta", "row"), [(3, 1.53), (10, 1.16), (100, 1.016)])
 def test_e9_printed_curvature_condition_does_not_bound_the_rows_for_two_goods(delta, row):
-    # Four agents have (-Hess v)^-1 = [[1, 0.9], [0.9, 1]]. xi is close enough to 1 to have no effect.
+    # All four agents have the inverse curvature matrix (-Hess v)^-1 = [[1, 0.9], [0.9, 1]]. The damping xi is
+    # close enough to 1 to have no effect.
     H = -np.linalg.inv(np.array([[1.0, 0.9], [0.9, 1.0]]))
     v = Quadratics(np.tile(H, (4, 1, 1)), np.full((4, 2), 10.0))
     mechanism = Private(Net(nx.complete_graph(4)), v, 1 - 1e-9, float(delta), c=np.zeros(2))
@@ -200,7 +204,7 @@ def test_e9_printed_curvature_condition_does_not_bound_the_rows_for_two_goods(de
 
 @pytest.mark.parametrize("delta", [2.0, 5.0, 20.0])
 def test_e10_two_agents_have_a_row_sum_above_one_at_every_delta(delta):
-    v = diagonal(np.full((2, 1), -0.5), np.full((2, 1), 10.0))  # a = 1
+    v = diagonal(np.full((2, 1), -0.5), np.full((2, 1), 10.0))  # both agents have the curvature 1
     mechanism = Private(Net(nx.path_graph(2)), v, XI, delta, c=np.zeros(1))
     jacobian = game.jacobian(mechanism)
     assert np.abs(jacobian).sum(axis=1).max() == pytest.approx(1 / XI, rel=1e-12)
@@ -211,7 +215,9 @@ def test_e10_two_agents_have_a_row_sum_above_one_at_every_delta(delta):
 
 
 def row_y(net: Net, i: int, kind: str, xi: float, delta: float, curvature: float) -> float:
-    """Return the Jacobian row sum L_i from docs/private-goods.md or docs/public-goods.md."""
+    """Return the Jacobian row sum of agent i's best-response demand, by the formula for L_i in
+    docs/private-goods.md or docs/public-goods.md.
+    """
     n, g = net.size, net.g[i]
     S = sum(xi ** -net.e[i, r] for r in range(n) if r != i)
     if kind == "private":
@@ -238,7 +244,9 @@ def test_rows_of_the_jacobian_sum_to_the_formulas(kind, name):
 
 
 def block_rows(jacobian: Array, goods: int) -> Array:
-    """Return the row sums of the Euclidean operator norms of the K x K blocks."""
+    """Split the Jacobian into blocks of size goods x goods, and return the sum of the blocks' Euclidean
+    operator norms in each row of blocks.
+    """
     size = len(jacobian) // goods
     blocks = jacobian.reshape(size, goods, size, goods).transpose(0, 2, 1, 3)
     return np.linalg.norm(blocks, ord=2, axis=(2, 3)).sum(axis=1)
@@ -246,12 +254,15 @@ def block_rows(jacobian: Array, goods: int) -> Array:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
-    """Block row sums match the formulas. Scalar row sums exceed 1, although the spectral radius does not."""
-    n, low, high = 5, 0.8, 2.8  # a_hi / a_lo = 3.5 < N - 1
+    """Test that, for two non-separable goods, the Jacobian's row sums of block norms match the formulas. Its
+    row sums over single entries exceed 1, although its spectral radius does not.
+    """
+    n, low, high = 5, 0.8, 2.8  # a contraction needs high / low (here 3.5) to be below n - 1
     net, v = Net(strong_digraph(n, 0.3, seed)), rotated(n, 2, low, high, seed)
     eps = 1e-4
 
-    delta = 1.05 * (n - 1) / low  # delta >= (N-1) a_hi
+    # The formula below needs a price scale of at least n - 1 times the largest inverse curvature.
+    delta = 1.05 * (n - 1) / low
     private = game.jacobian(Private(net, v, 1 - eps, delta, c=np.zeros(2)))
     rows = block_rows(private, 2)
     for i in range(n):
@@ -260,7 +271,8 @@ def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
         assert rows[i] == pytest.approx(expected, rel=1e-11)
     assert rows.max() < 1
 
-    delta = 1.05 * high / n  # N delta >= h_hi
+    # The formula below needs a price scale of at least the largest curvature divided by n.
+    delta = 1.05 * high / n
     public = game.jacobian(Public(net, v, 1 - eps, delta))
     rows = block_rows(public, 2)
     for i in range(n):
@@ -289,7 +301,9 @@ def test_private_play_does_not_depend_on_xi_in_the_variables_q_over_xi_to_the_d(
 
 
 def proof(net: Net, kind: str) -> tuple[float, float]:
-    """Return (eps, delta) by the procedure of the convergence proof, in exact fractions."""
+    """Return (eps, delta) as the thesis' convergence proof chooses them, using exact fractions. The damping
+    is xi = 1 - eps, and delta is the price scale.
+    """
     n, eta = net.size, Fraction(ETA)
     eps = Fraction(0.75) if kind == "private" else Fraction(0.99 * (1 - math.sqrt((n - 1) / n)))
     while True:
@@ -318,7 +332,9 @@ def test_the_procedure_of_the_proof_gives_the_printed_parameters_of_the_tree():
 
 @pytest.mark.parametrize("seed", range(2))
 def test_on_random_graphs_of_the_same_kind_it_gives_the_printed_xi(seed):
-    """1 - xi matches Table 1 of the thesis. delta matches only roughly, because its graph is unpublished."""
+    """Test that the convergence proof's damping xi on random graphs matches Table 1 of the thesis. The price
+    scale delta matches only roughly, because the thesis does not publish its graph.
+    """
     net = Net(erdos_renyi(31, 0.3, seed))
     private, public = proof(net, "private"), proof(net, "public")
     assert f"{private[0]:.3e} {public[0]:.0e}" == "7.324e-04 1e-03"

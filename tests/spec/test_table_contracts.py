@@ -1,4 +1,4 @@
-"""Tests of vicinal's contracts for private and public goods against the reference formulas."""
+"""Tests of vicinal's allocation and tax rules for private and public goods against independent formulas."""
 
 from __future__ import annotations
 
