@@ -1,4 +1,4 @@
-"""CSV output that spreadsheets open without evaluating names."""
+"""CSV export that escapes text which a spreadsheet would otherwise evaluate as a formula."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def export_result(result: Result, path: str | os.PathLike[str] | None, of: Literal["agent", "link"]) -> str:
-    """See ``Result.to_csv``."""
+    """Return a run's outcome as CSV, and write it to ``path`` if given. This implements ``Result.to_csv``."""
     if of not in ("agent", "link"):
         raise UserError(f"to_csv(of={of!r}): expected 'agent' or 'link'")
     columns = _outcome_columns(result) if of == "agent" else columns_of(result, of)

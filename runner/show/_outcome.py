@@ -1,4 +1,4 @@
-"""The outcome table as text, shared by the terminal, the page and notebooks."""
+"""Format each agent's outcome as a table of text, for the terminal, the web page and notebooks."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import OutcomeTable
     from vicinal.runner.judge.result import Result
 
-_MOST_ENTRIES = 4  # entries of a vector or lottery in an abbreviated table
+_MOST_ENTRIES = 4  # the most entries of a vector or lottery that an abbreviated table shows
 
 
 @dataclass(frozen=True)
 class OutcomeText:
-    """A formatted outcome.
+    """The outcome of a run, formatted as table cells with one row per agent.
 
     Attributes:
         common: lines for what all agents share, such as the winner of a vote.
@@ -36,7 +36,9 @@ class OutcomeText:
 
 
 def get_table(result: Result) -> OutcomeTable:
-    """Return the declared outcome, or the final quantities of a mechanism that declares none."""
+    """Return the table of each agent's outcome. If the mechanism declares no outcome columns, build the table
+    from the agents' final values instead.
+    """
     return result.outcome_table or tabulate_quantities(result.quantities)
 
 
@@ -77,7 +79,9 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
 
 
 def _insert_reference(named: list[NamedColumn], result: Result) -> None:
-    """Insert the centrally computed values after the column that they refer to."""
+    """Insert a column of centrally computed target values, such as the optimal allocation, after the column
+    with the values that the agents reached.
+    """
     quantity = next((q for q in result.quantities if q.of == "agent" and q.values and q.targets), None)
     for at, column in enumerate(named):
         if quantity and all(list(column.row(i).values()) == list(x) for i, x in quantity.values.items()):

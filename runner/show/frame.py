@@ -17,7 +17,7 @@ LIBRARIES: tuple[Library, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is a
 
 
 def framed(result: Result, library: Library | None, of: Literal["agent", "link"]) -> Any:
-    """See ``Result.to_frame``."""
+    """Return a run's final values as a data frame. This implements ``Result.to_frame``."""
     if library is not None and library not in LIBRARIES:
         near = did_you_mean(str(library), LIBRARIES)
         raise UserError(f"to_frame({library!r}): expected one of {', '.join(LIBRARIES)}{near}")
@@ -32,7 +32,9 @@ def framed(result: Result, library: Library | None, of: Literal["agent", "link"]
 
 
 def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[Any]]:
-    """Return the table as column name -> values, in the graph's node order, with None for gaps."""
+    """Return a run's final values as column name -> list, with one item per agent or link. Agents are in the
+    graph's node order, and missing values are None.
+    """
     columns: dict[str, dict[str, Any]] = {}
     for quantity in result.quantities:
         if quantity.of != of:
@@ -52,7 +54,9 @@ def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[s
 
 
 def _outcome_columns(result: Result) -> dict[str, list[Any]]:
-    """Return only the named outcome, in the format of ``columns_of``."""
+    """Return the columns of the run's outcome table as column name -> one value per agent. Unlike
+    ``columns_of``, this omits the other quantities and their targets.
+    """
     return _align(result, _flatten_outcome(result), "agent")
 
 
@@ -62,7 +66,8 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
     )
     for column in table.named:
-        # Options named 1, 2, ... get brackets, because ``chance.1`` is the option at index 1.
+        # Put numeric option names in brackets if they differ from the options' indices, because a column name
+        # such as ``chance.1`` means the option at index 1.
         clash = column.kind != "actions" and any(
             entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
         )

@@ -17,8 +17,9 @@ if TYPE_CHECKING:
     Places = NDArray[np.float64]
     Pairs = NDArray[np.int64]
 
-# Full stress majorisation costs O(n^2) per iteration, about 0.3 s in total at this size. Larger graphs use
-# only the edges and the distances to a set of pivot nodes.
+# Graphs with up to this many nodes are laid out by full stress majorisation, which costs O(n^2) per
+# iteration, about 0.3 s in total at this size. Larger graphs use only the edges and the distances to a sample
+# of nodes (the pivots).
 EXACT = 120
 PIVOTS, SWEEPS = 60, 80
 # A layout has a dense core if its median radius is below SKEWED times the largest. It is then blended with a
@@ -83,7 +84,9 @@ def _radial(tree: Any, agents: Sequence[str]) -> Places:
 
 
 def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Places:
-    """Compute a sparse stress layout, with weights 1/d^2 on edges and on distances to well-spread pivots."""
+    """Lay out a large graph so that drawn distances approximate hop distances d (sparse stress layout). Only
+    the edges and the distances to a few well-spread pivot nodes count, each with weight 1/d^2.
+    """
     n, pivots, hops = len(agents), [0], []
     nearest = np.full(n, np.inf)
     while True:

@@ -34,20 +34,22 @@ REDRAWS = 10  # per second
 AGENT_COST = 2e-6  # redraw time per agent, in seconds
 # Window in seconds for measuring rounds per second.
 PACE_OVER = 2.0
-# Minimum seconds between lines about suspected agents when the output is not a terminal.
+# Minimum seconds between lines about agents suspected to be down, when the output is not a terminal.
 DOWN_PAUSE = 1.0
 # Seconds between periodic progress lines, if those are enabled.
 LINE_EVERY = 3.0
 _NAMED = 5
 BOUND = "contraction_bound"
-# The parameters shown with the contraction bound. With several goods they are named "delta.0" and so on.
+# The mechanism parameters shown next to the bound on the convergence rate. With several goods they are named
+# "delta.0" and so on.
 PARAMETERS = ("xi", "delta", "L")
-# In asynchronous mode, setup still runs in rounds, and its message kind is wrapped like this.
+# In asynchronous mode, setup still runs in rounds, and its messages have the kind "waiting+rounds(KIND)".
+# This pattern extracts KIND.
 _SET_UP = re.compile(r"waiting\+rounds\((.*)\)\Z")
 
 
 def _phase(kind: str) -> str:
-    """Return the phase that a message kind belongs to."""
+    """Return the phase of the run, such as discovery or stopping, in which messages of this kind are sent."""
     waiting = _SET_UP.match(kind)
     return _PHASE_OF_KIND.get(waiting[1] if waiting else kind, PLAYING)
 
@@ -97,8 +99,8 @@ class Progress:
         self._dropped: dict[str, Counter[str]] = {}
         self._restarted: dict[str, Counter[str]] = {}
         self._suspects: dict[str, Mapping[str, str]] = {}
-        # The number of neighbours that suspect each agent, the suspects last printed, and the time of that
-        # line.
+        # For each agent, the number of neighbours that suspect it to be down. The next two attributes hold
+        # the suspects that were last printed and the time at which they were printed.
         self._doubted: Counter[str] = Counter()
         self._said_down: frozenset[str] = frozenset()
         self._said_at = -DOWN_PAUSE
@@ -137,7 +139,7 @@ class Progress:
         if agent not in self._rounds:
             return
         if self._together is not None:
-            if agent in self._reported:  # a second report means that the previous pass is complete
+            if agent in self._reported:  # agents report in turn, so a repeat means that all have reported
                 self._reported.clear()
                 self._changed()
             self._reported.add(agent)
@@ -164,14 +166,16 @@ class Progress:
             self._changed()
 
     def finished(self, agent: str) -> None:
-        """Mark an agent as finished and clear its list of suspected neighbours."""
+        """Mark an agent as finished, and forget which neighbours it suspected to be down."""
         if agent in self._rounds:
             self._enter(agent, STOPPING)
             self._doubt(agent, {})
             self._changed()
 
     def note(self, who: str, text: str) -> None:
-        """Show a status note for a process such as the recorder or a host. An empty text removes it."""
+        """Show a status note for a subprocess, such as the recorder or one that runs agents. An empty text
+        removes the note.
+        """
         if text:
             self._notes[who] = text
             if self._live is None:
@@ -181,7 +185,7 @@ class Progress:
         self._changed()
 
     def facts(self) -> dict[str, str]:
-        """Return the contents of the panel as label -> text."""
+        """Return the lines of the terminal's progress panel as label -> text."""
         count = len(self._rounds)
         low, high = min(self._in_round, default=-1), max(self._in_round, default=-1)
         connected, done = count - self._in_round[-1], self._in_phase[STOPPING]
@@ -297,7 +301,9 @@ class Progress:
 
 
 def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Invert the mapping: return, for each reported agent, the agents that reported it."""
+    """Given the neighbours that each agent flagged, for example as down, map each flagged agent to the agents
+    that flagged it.
+    """
     named: dict[str, list[str]] = {}
     for agent, others in by_agent.items():
         for other in others:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 AGENT_LIMIT = 40
-NARROWEST = 60  # columns
+NARROWEST = 60  # the smallest console width used for the table, in characters
 SHORTEST = 40  # bytes; less than the header of any message
 _OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"
@@ -69,7 +69,7 @@ def print_result(
     called: Path | None = None,
     details: bool = True,
 ) -> None:
-    """Print the outcome, the checks, the cost of the run, and the paths of the record and the plot.
+    """Print a run's outcome, checks and communication cost, and the paths of its directory and its plot.
 
     Args:
         result: the run's result.
@@ -105,7 +105,9 @@ def print_result(
 
 
 def _internal_constants(result: Result) -> tuple[str, ...]:
-    """Return the names of the rows that matter only if a run failed or has no guarantee."""
+    """Return the names of the table rows to hide by default: the mechanism's parameters and convergence
+    rates. Nothing is hidden if the run failed or its convergence is not guaranteed.
+    """
     if result.passed and result.numbers.get("guaranteed"):
         return (*result.numbers.get("parameters", ()), *_RATES)
     return ()
@@ -153,7 +155,9 @@ def titled(title: str, console: Console) -> Table:
 
 
 def agent_rows(result: Result) -> Table | None:
-    """Return a table of each agent's final values and target, or None above ``AGENT_LIMIT`` agents."""
+    """Return a table of each agent's final values next to the centrally computed ones. Return None if there
+    are more than ``AGENT_LIMIT`` agents.
+    """
     if result.agents > AGENT_LIMIT:
         return None
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
@@ -199,7 +203,8 @@ def _network(result: Result) -> list[Row]:
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
     each = result.bytes / max(1, result.messages)
-    # An average below the header size means that most messages stayed inside a host and were never encoded.
+    # If the average message is smaller than a header, most messages passed between agents in the same process
+    # and were never encoded.
     sizes = (
         f"{bytes_text(each)} per message"
         if each >= SHORTEST
@@ -240,7 +245,9 @@ def _network(result: Result) -> list[Row]:
 
 
 def _members(result: Result) -> list[Row]:
-    """Return rows on agents that left, died or joined late, and on the resulting components."""
+    """Return table rows that list the agents that left, died or joined late, and the network's final
+    connected components.
+    """
     rows = []
     for name, what in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
         if what:

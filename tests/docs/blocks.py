@@ -54,7 +54,9 @@ class Block:
 
     @property
     def file(self) -> str | None:
-        """The file name in the block's first line (``# name.py``), under which the reader saves it."""
+        """The file name in the code block's first line (``# name.py``), or None if there is none. A reader of
+        the documentation would save the code under this name.
+        """
         named = _NAMED.match(self.text.partition("\n")[0])
         return named[1] if named else None
 

@@ -41,7 +41,7 @@ MANY = 20_000
 
 
 class Sandbox:
-    """The working folder and Python namespace in which a page's blocks run.
+    """The working folder and Python namespace in which the code blocks of a documentation page run.
 
     Args:
         folder: the working folder.
@@ -61,7 +61,8 @@ class Sandbox:
         (folder / "topologies").symlink_to(ROOT / "topologies")
 
     def work_through(self, block: Block) -> None:
-        """Execute or validate a block, according to its language and mark.
+        """Execute or validate a Markdown code block, depending on its language and on any HTML comment before
+        it, such as ``<!-- unrun: ... -->``.
 
         Raises:
             AssertionError: on any failure, with the block's page and line.
@@ -162,7 +163,9 @@ class Sandbox:
                 raise AssertionError(f"{command!r} cannot be run here; mark the block unrun, with a reason")
 
     def _shown(self, block: Block) -> None:
-        """Compare a titled text block with the previous block's output; ``...`` matches any text."""
+        """Check that sample output in the documentation matches what the previous code block printed. Only
+        text blocks with a title are checked, and ``...`` matches any text.
+        """
         if not (block.title and (self.runs or self.after_python)):
             return
         pattern = ".*?".join(re.escape(_even(piece)) for piece in block.text.split("..."))
@@ -198,7 +201,8 @@ class Sandbox:
 
 
 def _check_excerpt(block: Block) -> None:
-    """Compare an excerpt with the file that its mark names, or compile it if the mark names none.
+    """Check that a code excerpt matches the file named in its ``<!-- excerpt: of FILE -->`` comment. If the
+    comment names no file, only check that the excerpt compiles.
 
     An excerpt may be dedented and may skip lines with ``...``. It may not omit a decorator.
     """
@@ -218,7 +222,7 @@ def _check_excerpt(block: Block) -> None:
 
 
 def cli_run():
-    """Return the original ``vicinal.runner.run``, even if an earlier block has patched it."""
+    """Return the original ``vicinal.runner.run``, even if it was patched for an earlier code block."""
     from vicinal.runner.api import run
 
     return run

@@ -1,4 +1,4 @@
-"""Test the site's navigation, links and generated reference."""
+"""Test the documentation site's navigation, links and generated reference pages."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_every_key_of_a_scenario_file_is_in_its_reference():
             yield from models(inner)
 
     told = {model for table in scenario_keys.tables() for model in table.models}
-    # Base classes and the Uniform distribution have no table in the reference.
+    # The reference of scenario keys has no entry for base classes or for the Uniform distribution.
     bases = {model for model in models(Section) if model.__subclasses__()}
     ours = {m for m in models(Section) if m.__module__.startswith("vicinal.topologies")}
     found = {m for m in ours if m.__name__ != "Uniform"}
@@ -108,7 +108,7 @@ def test_every_link_of_a_page_leads_to_a_file_of_the_repository():
 
 
 def test_the_search_fetches_nothing():
-    # Without a local copy, the `offline` plugin makes pages download this script.
+    # Without a local copy of the iframe-worker script, MkDocs' `offline` plugin makes pages download it.
     settings = (ROOT / "mkdocs.yml").read_text("utf-8")
     (script,) = re.findall(r"polyfills: \[(.*iframe-worker.*)\]", settings)
     assert (DOCS / script).is_file()

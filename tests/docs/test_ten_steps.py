@@ -14,5 +14,5 @@ def test_ten_steps_take_less_than_forty_lines():
     assert re.findall(r"^\*\*(\d+)\. ", steps, re.MULTILINE) == [str(k) for k in range(1, 11)]
     until = steps.count("\n")
     code = [block.text for block in blocks(PAGE) if block.language == "python" and block.line <= until]
-    assert len(code) == 9  # and the command that installs
+    assert len(code) == 9  # the remaining step is the shell command that installs vicinal
     assert len([line for text in code for line in text.splitlines() if line.strip()]) < 40

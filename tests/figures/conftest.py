@@ -1,4 +1,4 @@
-"""Finished runs of each kind, shared by the figure tests."""
+"""Fixtures that provide finished runs of several scenarios to the figure tests."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ KINDS = {
 
 @pytest.fixture(scope="session")
 def runs(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """A mapping from kind to run directory. Runs are executed on first access and must not be modified."""
+    """Map each name in ``KINDS`` to the directory of a finished run. A run is executed on first access, and
+    tests must not modify it.
+    """
     folder = tmp_path_factory.mktemp("figures")
 
     class Runs(dict):

@@ -31,7 +31,8 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
     assert len(every) == len(next(iter(run.result.allocation.values())))
     for good, each in enumerate(every):
         for k, agent in enumerate(each.names):
-            # The record ends one round before the result, so the match is exact only for network runs.
+            # Recording ends one round before the final allocation, so allow a small difference. Only the
+            # network mechanism's values match exactly.
             within = 0.0 if kind == "network" else 1e-4
             assert each.values[-1, k] == pytest.approx(run.result.allocation[agent][good], abs=within)
             assert each.targets[k] == run.result.optimal_allocation[agent][good]
@@ -41,7 +42,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
 def test_the_error_of_a_network_run_ends_at_that_of_the_outcome(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)
     assert distance(run).values[-1] == run.result.allocation_error
-    # The stored record also contains the step after the outcome, which the figure omits.
+    # The stored measurements include one iteration after the final outcome, which the figure omits.
     assert read(runs[kind]).series("step")[1].max() == run.record.series("step")[1].max() + 1
 
 
@@ -156,7 +157,8 @@ def test_exact_primitives_are_drawn_by_what_their_agents_know(runs: dict[str, Pa
     known = opened(runs, "counted")
     (counts,) = called(known, "counts")
     assert counts.values[0].tolist() == [1.0] * 7
-    # Check only the first agent: those that learn the total in the last round cannot record it.
+    # Check only the first agent. An agent that learns the number of agents in the last round cannot record
+    # it.
     assert counts.values[-1, 0] == 7.0
     assert counts.targets.tolist() == [7.0] * 7
     assert (np.diff(counts.values, axis=0) >= 0).all()

@@ -1,4 +1,4 @@
-"""Default figures and the page for runs whose outcome has no target or was never recorded."""
+"""Test the default figure and the web page for runs without a known optimum or recorded measurements."""
 
 import io
 
@@ -14,7 +14,9 @@ from vicinal.runner.show.table import print_result
 
 
 def halve(config):
-    """Record a shrinking number and a vector too long for an overview, then return the private input."""
+    """Run a test protocol that records a shrinking number and a vector too long for the default figure. It
+    returns the agent's private input.
+    """
     for k in range(4):
         yield Say(0.0, record={"level": 0.5**k, **{f"wide.{entry}": 1.0 for entry in range(9)}})
     return config.private

@@ -26,7 +26,9 @@ def return_nan(config):
 
 
 class PostedPrice(DirectMechanism[float]):
-    """Sell a free good at a fixed price, which is inefficient if the price excludes an agent."""
+    """A mechanism that sells a costless good at a fixed price. It is inefficient if the price deters an
+    agent.
+    """
 
     price: float = 0.0
 

@@ -1,4 +1,4 @@
-"""Mechanisms that rely on the defaults of the interface work with every command."""
+"""Test that user-written mechanisms which rely on the base classes' defaults work with every command."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""``vicinal.run`` with a protocol function in place of a mechanism."""
+"""Test that ``vicinal.run`` accepts a protocol's generator function in place of a mechanism."""
 
 import json
 import sys

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.browser, pytest.mark.processes]
 
-# Settings that make the run take hours.
+# Settings that make a run take hours, so that it stays live throughout a test.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
     "--set=environment.eta=1000.0",

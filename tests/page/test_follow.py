@@ -1,4 +1,4 @@
-"""Tests of following a live run as a read-only broker user."""
+"""Test that the web page's server tracks a live run through a read-only connection to the MQTT broker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Code that uses the names of release 1993e9b runs unchanged and without warnings."""
+"""Test that code which uses the API names of release 1993e9b runs unchanged and without warnings."""
 
 import functools
 import importlib

@@ -1,4 +1,4 @@
-"""Programs written for released versions still run, and the data that they stored still opens."""
+"""Test that programs written for released versions still run, and that their stored data still opens."""
 
 from __future__ import annotations
 
@@ -70,7 +70,8 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
     stored = json.loads((run / "result.json").read_text())
     (opened,) = open_runs([run])
     found = opened.result.as_dict()
-    # Checks are derived from the numbers on reading. They may be corrected or added, but not removed.
+    # A result's checks are recomputed when it is loaded. A new version may correct or add checks, but must
+    # not remove any.
     assert {law["name"] for law in stored.pop("laws", ())} <= {law["name"] for law in found["laws"]}
     assert {key: found[key] for key in stored if key not in ("finished", "errors", "regrets")} == {
         key: value for key, value in stored.items() if key not in ("finished", "errors", "regrets")
@@ -79,7 +80,9 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
 
 
 def bind_old_calls(target, parameters):
-    """Raise TypeError unless the shortest and the longest old call bind, by position and by keyword."""
+    """Raise TypeError unless ``target`` still accepts the parameters of its released signature. Try only the
+    required arguments and then all of them, both by position and by keyword.
+    """
     signature, names = inspect.signature(target), [name for name, _, _ in parameters]
     for used in ([p for p in parameters if p[2]], parameters):
         for positional in (("POSITIONAL_ONLY",), ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")):
@@ -99,7 +102,8 @@ def test_released_calls_still_bind(file):
     for name, parameters in json.loads(file.read_text()).items():
         try:
             target = pkgutil.resolve_name(name)
-            # A model that pydantic had not built yet was recorded without parameters.
+            # Skip pydantic models whose released signature was saved as empty because they were not built
+            # yet.
             unbuilt = not parameters and inspect.isclass(target) and issubclass(target, BaseModel)
             if parameters is not None and not unbuilt:
                 bind_old_calls(target, parameters)
@@ -116,7 +120,7 @@ def test_an_incompatible_signature_is_detected(changed):
 
 @pytest.fixture(params=COMMITS, ids=lambda path: path.name)
 def sweep(request, tmp_path, monkeypatch):
-    """A copy of a released sweep of star-9."""
+    """Return a temporary copy of a parameter sweep of the scenario star-9, stored by a released version."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(figure, "draw", lambda *arguments: None)
     return shutil.copytree(request.param / "sweep", tmp_path / "sweep")
@@ -132,7 +136,9 @@ def resume(directory, scenario, *options):
 
 
 def reworded(title, capacity=9.0):
-    """Write star-9 with another comment and the given title to the working directory."""
+    """Write a copy of the scenario star-9, with an extra comment and the given title, to the working
+    directory.
+    """
     text = re.sub(r"(?m)^title = .*", f'title = "{title}"', load_scenario("star-9").text)
     Path("star-9.toml").write_text("# Another comment\n" + text.replace("[9.0]", f"[{capacity}]"))
     return "./star-9.toml"
@@ -140,7 +146,7 @@ def reworded(title, capacity=9.0):
 
 def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
     before = (sweep / "cells.jsonl").read_text()
-    for last in (3, 4):  # the second command reads the upgraded manifest
+    for last in (3, 4):  # the second pass reads the sweep.json that the first pass upgraded
         assert resume(sweep, "star-9", f"--out={sweep}", f"--seeds=0-{last}") == 0
     after = (sweep / "cells.jsonl").read_text()
     assert after.startswith(before)
@@ -163,7 +169,7 @@ def test_a_sweep_is_found_again_after_its_bundled_scenario_is_reworded(sweep):
 
 @pytest.mark.parametrize("bundled", [True, False])
 def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
-    if not bundled:  # a user's file, whose former text is unknown
+    if not bundled:  # simulate a user's scenario file, whose text at the time of the sweep is unknown
         plan = json.loads((sweep / "sweep.json").read_text())
         (sweep / "sweep.json").write_text(json.dumps({**plan, "scenario": "0" * 64}))
     title, options = "9 agents on a star share one good", (f"--out={sweep}", "--seeds=0")

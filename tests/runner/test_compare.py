@@ -1,4 +1,6 @@
-"""Tests of ``vicinal.compare`` against optima in closed form, and of the common spelling of utilities."""
+"""Test ``vicinal.compare`` against closed-form optima, and test that different mechanisms accept the same
+utility parameters.
+"""
 
 from __future__ import annotations
 

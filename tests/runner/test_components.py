@@ -96,7 +96,8 @@ def test_a_part_that_is_too_small_is_stranded_and_no_mixture():
 
 
 LINE = [("d", "e"), ("e", "f"), ("f", "a"), ("a", "b")]
-# Agents d, e and f reached a result. Then e left, and f started a new epoch when a joined, unnoticed by d.
+# Agents d, e and f reached a result. Then e left, and f restarted the computation when agent a joined. Agent
+# d did not learn of the restart.
 ANEW = {
     "a": report("bf", 2, 3, absent="e"),
     "b": report("a", 2, 3),

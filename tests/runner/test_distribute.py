@@ -1,4 +1,4 @@
-"""Tests of assigning agents to hosts."""
+"""Test how agents are divided among the host processes that run them."""
 
 from __future__ import annotations
 

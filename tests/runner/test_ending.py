@@ -1,4 +1,4 @@
-"""Tests of truncating a network run's record at the step that produced the outcome."""
+"""Test that a network mechanism's measurements are cut off after the iteration that produced the outcome."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from vicinal.runner.record.parquet import ChunkWriter, read
 
 
 def recorded(tmp_path, *rows):
-    """Build a record from (agent, epoch, round, step) rows, with allocation = 10 * step."""
+    """Write and load measurements given as (agent, epoch, round, step) tuples, with allocation = 10
+    * step.
+    """
     writer = ChunkWriter(tmp_path, "r")
     for agent, epoch, at, step in rows:
         values = np.array([[float(step), 10.0 * step]])

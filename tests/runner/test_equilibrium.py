@@ -1,4 +1,6 @@
-"""Tests that slack weights which destroy the equilibrium are refused, in any unit of money."""
+"""Test that a network scenario is refused, in any unit of money, if ``mechanism.eta`` destroys the
+equilibrium. Eta weights the tax term for a link's unused capacity.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,8 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
 
 
 def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
-    # Slack terms scale with (eta * price)^2 and concavity with the price, so only eta^2 * money matters.
+    # The tax terms for unused capacity scale with (eta * price)^2, and the utilities' concavity scales with
+    # the price. So only eta^2 times the scale of money matters.
     def largest(factor: float) -> float:
         return float(
             re.search(r"at most ([0-9.e-]+),", refused(ABILENE, valued(factor), "mechanism.eta=99.0"))[1]
@@ -83,7 +86,7 @@ def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
 def test_everywhere_balance_refuses_an_eta_with_which_somebody_had_better_stay_away():
     said = refused("network-wireless-8", "mechanism.eta=10.0")
     assert "mechanism.eta: is 10.0, with which agent t3 loses 7.22 by taking part in the equilibrium" in said
-    # With budget balance only at equilibrium, nothing is redistributed elsewhere and any eta is valid.
+    # If the budget must balance only at equilibrium, no taxes are redistributed, so any eta is valid.
     other = load_scenario("network-wireless-8", ["mechanism.eta=10.0", "mechanism.balance=equilibrium"])
     assert equilibrium.found(other.game()) is None
 
@@ -132,7 +135,8 @@ def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(t
     result = run(name, overrides=chosen, lockstep=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
     assert result.temptation <= 1e-9
-    # The run fails if a deviation gains 1e-6 of the payoff more than the early stop explains.
+    # A run must fail if an agent could gain 1e-6 of its payoff by deviating, beyond the gain that is due to
+    # stopping before exact convergence.
     assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).passed
     assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).passed
 
@@ -142,8 +146,8 @@ def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the
     assert "stopping.tolerance: is 1e-30, which rounding error makes unprovable for agent a3's share" in said
     least = float(re.search(r"expected at least ([0-9.e-]+), or", said)[1])
     assert 1e-8 < least < 1e-6
-    # A tolerance just above the minimum is provable. With a round limit or the observed rule, any is
-    # accepted.
+    # The agents can prove a tolerance just above the minimum that the error message gave. With
+    # ``stopping.max_rounds`` or ``stopping.rule=observed``, any tolerance is accepted.
     found = run(
         "network-corn-5", overrides=(f"stopping.tolerance={1.5 * least}", "record.every=0"), virtual=True
     )

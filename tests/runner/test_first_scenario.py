@@ -1,4 +1,4 @@
-"""Tests of templates, the JSON schema and the hints for typing mistakes."""
+"""Test the aids for writing a scenario file: templates, the JSON schema and hints for typing mistakes."""
 
 from __future__ import annotations
 

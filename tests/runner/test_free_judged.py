@@ -23,6 +23,7 @@ def test_reports_with_different_ticks_are_judged_by_the_scenario_that_was_played
     result = judge(free, ended)
     assert result.rounds == max(ticks)
     assert result.passed
-    # This happens if `vicinal record` lacks a `--set` option that the agents were started with.
+    # Evaluate the asynchronous run against a synchronous scenario. This mismatch arises if `vicinal record`
+    # lacks a `--set` option that the agents were started with.
     with pytest.raises(RunFailed, match="ran asynchronously, but the given scenario"):
         judge(load_scenario(scenario, SMALL), ended)

@@ -1,4 +1,6 @@
-"""Tests of the pre-run check: contraction certificate, spectral radius and refusal of unsafe settings."""
+"""Test the convergence check before a run: its contraction bound, its spectral radius and its refusal of
+settings that may not converge.
+"""
 
 from __future__ import annotations
 
@@ -155,7 +157,8 @@ def test_spectral_radius_is_that_of_the_jacobian_built_number_by_number(kind, na
     expected = np.abs(np.linalg.eigvals(beta.jacobian().reshape(size, size))).max()
     built = {i: build(utilities.spec(i)) for i in beta.agents}
     got = spectral_radius(f"{kind}-goods", routes(graph), built, 0.97, delta)
-    # The delay lines give defective eigenvalues, which limit the accuracy to a root of machine precision.
+    # Values relayed from agent to agent give the Jacobian defective eigenvalues, which can be computed only
+    # to a root of machine precision.
     assert got == pytest.approx(float(expected), rel=1e-6)
 
 

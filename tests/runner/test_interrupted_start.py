@@ -1,4 +1,4 @@
-"""Ctrl-C while the command line is still being imported."""
+"""Test the handling of Ctrl-C while the command-line modules are still being imported."""
 
 from __future__ import annotations
 

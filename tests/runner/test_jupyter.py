@@ -1,4 +1,4 @@
-"""Tests of the blocking interface in a real Jupyter kernel, and of opening stored runs."""
+"""Test vicinal's blocking Python functions in a real Jupyter kernel, and the opening of stored runs."""
 
 from __future__ import annotations
 

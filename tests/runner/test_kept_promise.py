@@ -16,14 +16,16 @@ from vicinal.topologies import load_scenario
 
 
 def test_taxes_that_come_to_nothing_are_balanced_however_they_round():
-    """Identical agents pay nothing, so both the sum of taxes and its scale are rounding noise."""
+    """Test that the budget counts as balanced if all taxes are rounding noise, as with identical agents."""
     assert result_of(tax_sum=3e-16, tax_scale=3e-16).passed
     assert not result_of(tax_sum=1.0, tax_scale=2.0).passed
     assert result_of(tax_sum=1.0, tax_scale=2.0, guaranteed=False).passed
 
 
 def test_a_last_word_said_otherwise_to_one_neighbour_is_no_kept_promise():
-    """Altering the first row of the last message changes the receiver's tax but no allocation."""
+    """Test that a run fails if an agent sends one neighbour an altered last message. The altered first row
+    changes that neighbour's tax but no allocation.
+    """
     loaded = load_scenario("ring-12")
     parts = loaded.parts("test")
     liar, victim = "a05", "a04"

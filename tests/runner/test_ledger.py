@@ -1,4 +1,6 @@
-"""Tests of the recorder's row tracking with lost, duplicated and reordered batches."""
+"""Test that the recorder tracks which measurements have arrived despite lost, duplicated and reordered
+batches.
+"""
 
 from __future__ import annotations
 

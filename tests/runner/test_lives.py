@@ -1,4 +1,4 @@
-"""Tests of summing an agent's counters over its incarnations."""
+"""Test that an agent's message counters are summed across its restarts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_the_newest_account_of_every_life_is_added_up():
     lives = IncarnationCounters()
     lives.heard("a", account(0, sent=3, rejected={"ahead": 1}))
     lives.heard("a", account(0, sent=5, rejected={"ahead": 1, "body": 2}, first=7.0, heard={"b": 4}))
-    lives.restarted("a")  # this incarnation is killed before its first report
+    lives.restarted("a")  # the restarted agent is killed again before it reports its counters
     lives.restarted("a")
     lives.heard("a", account(2, sent=4, rejected={"body": 1}, first=9.0, resent=6, heard={"b": 2, "c": 1}))
     lives.heard("b", account(0, sent=100))

@@ -1,4 +1,6 @@
-"""Tests on network problems with closed-form optima: corner solutions, unit changes and stalls."""
+"""Test the network mechanisms on problems with closed-form optima, including optima at a bound, changes of
+unit and runs that stop making progress.
+"""
 
 import math
 
@@ -19,7 +21,9 @@ def logs(*weights, s=1.0):
 
 
 def play(out, mechanism, links, utilities, overrides=None):
-    """Run agents a, b, ... on links given as {members: capacity}."""
+    """Run a network mechanism with agents a, b, ... and return the result. ``links`` maps the users of each
+    link, as a string such as "ab", to its capacity.
+    """
     scenario = {
         "topology": {"links": "hub"},
         "environment": {

@@ -1,4 +1,6 @@
-"""Tests of network runs in which agents leave: optimality for the rest, feasibility in every epoch."""
+"""Test network mechanisms when agents leave. The allocation must be optimal for the remaining agents, and
+within the link capacities both before and after each departure.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +79,8 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
     apart = run(
         path, overrides=[leaves(("h", 0.3)), "defaults=1"], out=tmp_path / "apart", plot=False, virtual=True
     )
-    # Agent c is now the only user of the link "across", which could bind. Its component gets no result.
+    # Agent c is now the only user of the link "across", whose capacity could be binding. The connected
+    # component of c therefore gets no result.
     assert [(part.agents, part.stranded is None) for part in apart.components] == [
         (("c", "d", "e", "f"), False),
         (("a", "b"), True),
@@ -92,7 +95,7 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
 
 
 def rows(*given):
-    """Build a record from (agent, epoch, round, amount in use) rows."""
+    """Build a run's measurements from (agent, epoch, round, amount in use) tuples."""
     agents = tuple(sorted({row[0] for row in given}))
     return Record(
         run="r",

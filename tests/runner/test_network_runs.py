@@ -32,7 +32,7 @@ def test_a_virtual_run_keeps_its_promise_and_reports_errors_and_regrets(tmp_path
     assert result.errors[0] > 10 * result.errors[max(result.errors)]
     first, last = result.regrets[min(result.regrets)], result.regrets[max(result.regrets)]
     assert first > 100 * last
-    # The errors end at the step that gave the outcome, two steps before the agents agreed to stop.
+    # The error series ends at the iteration that gave the outcome, two before the agents agreed to stop.
     assert list(result.errors) == list(range(result.steps - 2))
     assert result.errors[result.steps - 3] == result.allocation_error
     written = json.loads((tmp_path / "run" / "result.json").read_text())
@@ -148,7 +148,8 @@ def test_processes_over_a_broker_come_to_the_bits_of_the_virtual_run(tmp_path):
 
 
 def test_an_exact_result_that_rounding_keeps_from_being_proved_is_no_broken_promise(tmp_path):
-    # Agents b and d are saturated at half of link m: small changes do not alter their utility in float64.
+    # The utilities of agents b and d are flat at half of link m's capacity: small changes in their shares do
+    # not alter the float64 values.
     path = tmp_path / "flat.toml"
     path.write_text(
         """

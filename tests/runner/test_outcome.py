@@ -1,4 +1,4 @@
-"""The named outcome in the terminal, frames, CSV files and figures."""
+"""Test that the terminal, data frames, CSV files and figures show a run's outcome with the user's names."""
 
 from __future__ import annotations
 

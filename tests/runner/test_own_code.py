@@ -1,4 +1,6 @@
-"""Tests that the user's code is archived whole, never run stale, and not run to draw a stored run."""
+"""Test that a user's Python modules are archived in full with a run, that an outdated version is never
+executed, and that plotting a stored run does not execute them.
+"""
 
 import importlib
 import io

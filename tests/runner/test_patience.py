@@ -1,4 +1,4 @@
-"""Tests of the stall timeout."""
+"""Test the timer that detects when a run has stopped making progress."""
 
 import time
 

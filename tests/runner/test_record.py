@@ -1,4 +1,4 @@
-"""Tests of the Parquet record and of the recorder process that writes it."""
+"""Test the Parquet files that hold a run's measurements, and the recorder process that writes them."""
 
 from __future__ import annotations
 
@@ -223,7 +223,7 @@ def test_a_record_keeps_every_epoch_and_shows_the_last_one(tmp_path: Path):
     writer.append(batch("a", [0, 1, 2]))
     writer.append(replace(batch("a", [0, 1], offset=5.0), epoch=1))
     writer.append(replace(batch("b", [0, 1]), epoch=1))
-    writer.append(batch("b", [0, 1, 2]))  # rows of the old epoch that arrive late
+    writer.append(batch("b", [0, 1, 2]))  # late measurements from before the restart (epoch 0)
     writer.flush()
     for _ in range(2):
         got = read(tmp_path)

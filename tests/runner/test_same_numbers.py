@@ -1,4 +1,4 @@
-"""Every view of a run reports the same welfare, rounds and outcome, for every mechanism."""
+"""Test that all commands and displays report the same welfare, rounds and outcome, for every mechanism."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def assert_page_ends_on(result):
                     shown[agent, name] = frames.values[name][frames.used - 1, frames.agents.index(agent)]
                     expected[agent, name] = value
     assert shown
-    assert shown == pytest.approx(expected, rel=1e-6)  # frames are float32
+    assert shown == pytest.approx(expected, rel=1e-6)  # the page's values are float32
 
 
 @pytest.mark.parametrize("mechanism", SCENARIOS)
@@ -84,7 +84,8 @@ def test_all_commands_agree(mechanism, tmp_path):
 
     if loaded.family.deviations is not None:
         honest, _ = honestly(ExperimentSetup.of(loaded), ())
-        if "steps" in result.numbers:  # deviate uses a stricter stopping rule for networks
+        # `vicinal deviate` uses a stricter stopping rule for network mechanisms
+        if "steps" in result.numbers:
             assert honest.unit == "steps"
             assert honest.welfare == pytest.approx(welfare, rel=result.tolerance)
         else:

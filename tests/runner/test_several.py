@@ -1,4 +1,4 @@
-"""Several scenarios in one `vicinal run`."""
+"""Test passing several scenarios to one `vicinal run` command."""
 
 from __future__ import annotations
 

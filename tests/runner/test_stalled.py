@@ -1,4 +1,4 @@
-"""The reason for a stall reaches every view of a result."""
+"""Test that every display of a result gives the reason why the run stopped making progress."""
 
 import json
 

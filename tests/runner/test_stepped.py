@@ -1,4 +1,6 @@
-"""Tests that lockstep runs match virtual-network runs, and of when lockstep is chosen or refused."""
+"""Test that lockstep runs, which advance all agents in one process without a network, match runs on the
+simulated network. Also test when lockstep mode is chosen or refused.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ def test_every_agent_reports_what_it_reports_over_the_virtual_network_bit_for_bi
     stepped, _ = run_stepped(parts, tmp_path / "stepped")
     for agent, report in stepped.items():
         other = over_network[agent]
-        # Skip the rejection counters: only the network produces duplicates.
+        # Skip the counts of rejected messages, because duplicates occur only on the simulated network.
         for key in set(COUNTED) - {"rejected"}:
             assert repr(report[key]) == repr(other[key]), (agent, key)
     assert rows(tmp_path / "stepped") == rows(tmp_path / "calm")
@@ -129,7 +131,9 @@ def test_the_default_number_of_recorded_agents_is_no_part_of_a_scenarios_hash():
 
 
 def test_a_seed_makes_the_same_run_in_virtual_time_whatever_its_id(tmp_path):
-    """The seed also determines the faults, the retransmissions and the virtual duration."""
+    """Test that two runs with the same seed also have the same faults, retransmissions and virtual
+    duration.
+    """
     first, again = (
         run("leaving-er-12", out=tmp_path / name, virtual=True, plot=False) for name in ("first", "again")
     )

@@ -1,4 +1,4 @@
-"""Tests with stdout and stderr that are full, closed or connected to a broken pipe."""
+"""Test the command line when stdout or stderr is a full device, closed or a broken pipe."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ def test_a_utility_that_breaks_its_word_ends_the_run_with_all_that_was_recorded(
     assert found, str(caught.value)
     assert json.loads((out / "failed.json").read_text())["error"] == str(caught.value)
     assert not (out / "result.json").exists()
-    # The agent failed before completing that round, so its rows end one round earlier.
+    # The agent did not complete the round in which it failed, so its measurements end one round earlier.
     failed_in = int(found[1])
     assert failed_in > 30
     rounds, values, agents = record.read(out).series("allocation")

@@ -1,4 +1,4 @@
-"""Tests that faults do not change the record of a run in virtual time."""
+"""Test that injected faults do not change the measurements recorded by a run in virtual time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ PRIVATE = {f"a{k}": {"x": float(k)} for k in range(6)}
 
 
 def average(part: Any, resume: Any = None) -> Any:
-    """Run ratio consensus directly. Unlike a sequence of protocols, it provides its own snapshots."""
+    """Return the ratio consensus protocol without a wrapper. Unlike a sequence of protocols, it provides its
+    own state snapshots for crash recovery.
+    """
     return ratio(part.utility["x"], part.hears, max_rounds=200, resume=resume)
 
 
@@ -32,7 +34,9 @@ def rows(directory: Path, epoch: int) -> dict[tuple[str, int, str], float]:
 
 
 def play(directory: Path, every: int, seed: int = 0, faults: Any = None, **how: Any) -> int:
-    """Run and record the protocol, and return the final epoch."""
+    """Run ratio consensus in virtual time and record it in ``directory``. Return the final epoch, which
+    increases when the agents restart the computation.
+    """
     directory.mkdir()
     parts = {i: replace(part, record_every=every) for i, part in parts_of(RING, private=PRIVATE).items()}
     table = None if faults is None else Faults.model_validate(faults)

@@ -1,4 +1,6 @@
-"""Imports point one way, and no code outside mechanisms/ depends on a particular mechanism."""
+"""Test that each package imports only lower layers, and that no code outside mechanisms/ depends on a
+particular mechanism.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +15,10 @@ from vicinal._compat.finder import current_name
 from vicinal.interface import plugins, registry
 
 ROOT = Path(__file__).parents[2] / "vicinal"
-# A layer imports only the layers before it.
+# The packages from lowest to highest layer. Each may import only those listed before it.
 LAYERS = ("broker", "node", "interface", "topologies", "runner", "mechanisms")
-# Names of mechanisms that are also ordinary words: a JSON key, a scale, an XML element, a column name.
+# These mechanism names may appear outside mechanisms/, because they are also ordinary words: a JSON key, a
+# scale, an XML element or a column name.
 WORDS = {"summary", "linear", "consensus", "network", "bandwidth"}
 
 
@@ -46,7 +49,8 @@ def imports(path, late=True):
 
 
 def find_cycles(edges):
-    """Return the cycles among the entries of any folder, given (importer, imported) pairs of paths.
+    """Return the import cycles among the modules and subpackages of each folder, given (importer, imported)
+    pairs of paths.
 
     A subfolder counts as one entry, so a cycle through different files of two folders is found too.
     """

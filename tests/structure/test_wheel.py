@@ -1,4 +1,4 @@
-"""The wheel contains every module exactly once and works outside the checkout."""
+"""Test that the wheel contains every module exactly once and works outside the checkout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Panels of the outcome: bars for amounts and votes, and grids for lotteries and actions."""
+"""Figure panels that show a run's outcome: bars for amounts and votes, and grids for lotteries and
+actions.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,8 @@ _LONGEST_LABEL = 24
 
 
 def list_drawings(runs: Sequence[Run], agents: Sequence[str], only: str | None = None) -> list[Drawing]:
-    """Return the panels for the main column and the payments, or for the column named ``only``.
+    """Return the figure panels that show the main outcome, such as the allocation, and the payments. If
+    ``only`` names a column of the outcome table, return the panels for that column instead.
 
     Raises:
         UserError: if an agent is unknown.
@@ -87,7 +90,7 @@ def _draw_bars(
     axes: Any,
     inches: float,
 ) -> None:
-    # One collection per run stays fast with thousands of agents, unlike ``axes.bar``.
+    # Draw each run's bars as one PolyCollection, because ``axes.bar`` is slow with thousands of agents.
     polygons = importlib.import_module("matplotlib.collections").PolyCollection
     width = 0.8 / len(runs)
     for k, values in enumerate(runs):

@@ -1,4 +1,4 @@
-"""Draw a mechanism's charts over periods of time."""
+"""Draw charts of a run's outcome per time period, for mechanisms that provide them."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def list_charts(run: Run) -> list[PeriodChart]:
-    """Return the charts of a finished run."""
+    """Return the mechanism's charts of the outcome per time period, or [] if the run has not finished."""
     return run.result.family._charts(run.loaded.game(), run.result) if run.ended else []
 
 
 def draw_chart(chart: PeriodChart, axes: Any, inches: float) -> None:
-    """Draw the stacks and the lines, with a legend on the right."""
+    """Draw a chart's stacked bars and stepped lines over time periods, with a legend on the right."""
     above, below, handles = np.zeros(1), np.zeros(1), []
     for layer, colour in zip(chart.stacked.values(), cycle(PALETTE)):
         values = np.array(layer)

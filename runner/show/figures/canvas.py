@@ -58,8 +58,8 @@ COLUMNS: Mapping[str, float] = {
     "column": 3.5,
     "page": 7.16,
 }  # IEEE widths in inches; other publishers use similar ones
-_WIDTHS = (2.0, 40.0)  # inches
-_SIZES = (4.0, 40.0)  # points
+_WIDTHS = (2.0, 40.0)  # the allowed range of figure widths, in inches
+_SIZES = (4.0, 40.0)  # the allowed range of font sizes, in points
 _DPI = 160
 _NARROW = 4.0  # axes below this width in inches count as narrow
 _SHORT = 16  # characters per label line on narrow axes
@@ -195,7 +195,7 @@ def page(
     style: Mapping[str, Any] = STYLE,
     dpi: int = _DPI,
 ) -> Iterator[Any]:
-    """Yield a new figure, and save it atomically if the block exits without an exception.
+    """Yield a new figure, and save it atomically if the ``with`` block exits without an exception.
 
     Args:
         path: output file; the suffix selects the format.

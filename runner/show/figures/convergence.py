@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.figures.run import Run
 
-# Use a linear axis starting at 0 if the error spans less than this factor.
+# Plot errors on a linear axis from 0 unless the largest exceeds the smallest by more than this factor.
 _WIDE = 100.0
 
 
@@ -54,7 +54,8 @@ class DistanceCurve:
 
 
 def distance(run: Run) -> Errors:
-    """Return the error of the run's first quantity in each recorded round (empty without data).
+    """Return the run's error in each recorded round; the curve is empty if nothing was recorded. The error is
+    measured on the quantity that the mechanism lists first, such as the allocation.
 
     If the quantity is itself a distance, its value is the error. If agents must agree on it (``together``),
     the error is the largest difference within a connected component. Otherwise it is the largest deviation
@@ -78,7 +79,9 @@ def _distance(run: Run, quantity: Quantity) -> Errors:
 
 
 def _spread(result: Result, estimates: Any, agents: Sequence[str]) -> Any:
-    """Return, for each round, the largest difference between two estimates in the same component."""
+    """Return, for each round, the largest difference between the estimates of two agents in the same
+    connected component.
+    """
     parts = [part.agents for part in result.components] or [tuple(agents)]
     spreads = np.full((len(estimates), len(parts)), np.nan)
     for k, part in enumerate(parts):
@@ -112,7 +115,7 @@ def draw_convergence(axes: Any, run: Run, inches: float) -> None:
 
 
 def draw_convergence_of(axes: Any, runs: Sequence[Run], inches: float) -> None:
-    """Draw the largest error of each of several runs."""
+    """Draw one curve per run, showing the largest error over its agents in each round."""
     every = [distance(run) for run in runs]
     _scale(axes, every)
     for k, errors in enumerate(every):
@@ -165,7 +168,7 @@ def _messages_a_round(run: Run) -> float:
         return run.result.messages / run.result.rounds
     there = {agent for part in run.result.components for agent in part.agents} or set(run.loaded.agents)
     graph = run.loaded.graph
-    # Count directed links in both directions too, because control pulses travel the opposite way.
+    # Count a one-way link in both directions, because control messages travel against its direction.
     links = {pair for a, b in graph.edges for pair in ((a, b), (b, a))}
     return float(sum(a in there and b in there for a, b in links))
 
@@ -206,7 +209,8 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
                 yield DistanceCurve(
                     tax_balance(run.record), "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1]
                 )
-        # With a partial record, skip distances whose maximum could belong to an unrecorded agent.
+        # If only some agents were recorded, skip curves of the largest distance: the maximum could belong to
+        # an unrecorded agent.
         elif quantity.log and not (run.partly and quantity.distance):
             text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
             yield DistanceCurve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
@@ -215,7 +219,9 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
 
 
 def _certified(axes: Any, run: Run) -> list[Label]:
-    """Draw the contraction bound or second eigenvalue as a line from the first error; return its label.
+    """Draw the error predicted by the theoretical convergence rate, and return the line's label. The line
+    starts at the first positive error. The rate is the result's second eigenvalue if it has one, and its
+    contraction bound otherwise.
 
     The bound applies per round, so nothing is drawn in asynchronous mode.
     """
@@ -246,7 +252,7 @@ def _promise(axes: Any, run: Run, x: float) -> None:
 
 
 def _promises(axes: Any, runs: Sequence[Run]) -> None:
-    """Draw the tolerance if all runs have the same one."""
+    """Draw a line at the runs' error tolerance. Draw nothing if their tolerances differ."""
     if len({run.result.numbers.get("tolerance") for run in runs}) == 1:
         _promise(axes, runs[0], 0)
 

@@ -38,7 +38,7 @@ ALWAYS = ("convergence", "messages", "graph")
 MOST_RUNS = 28  # number of distinguishable line styles
 MOST_GRAPHS = 4
 MOST_PANELS = 40
-MOST_GOODS = 3  # the overview omits the per-good panels if there are more goods
+MOST_GOODS = 3  # with more goods than this, the default figure omits the per-good panels
 _OVERVIEW_PANELS = 8  # maximum number of line plots in an overview without a convergence panel
 _TALL, _FLAT = 4.1, 2.3  # panel heights in inches
 _SIDE, _BESIDE_BAR = 5.4, 0.86  # graph size in inches; fraction of the width left by the colour bar
@@ -77,7 +77,7 @@ def overview(run: Run) -> tuple[str, ...]:
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
     first = run.quantities[0]
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
-    # The convergence panel already shows the link quantities that have targets.
+    # Skip per-link quantities that have target values, because the convergence panel shows their errors.
     links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
 
@@ -97,7 +97,9 @@ def _default_panels(runs: Sequence[Run]) -> list[str]:
 
 
 def _needs_outcome(run: Run) -> bool:
-    """Return whether the run allocates something and its curves over rounds do not show who gets what."""
+    """Return whether the default figure needs a panel of the final allocation. It does if the run allocates
+    something and the other panels would not show each agent's share.
+    """
     table = run.result.outcome_table if run.ended else None
     if table is None or "allocation" not in table.columns or list_charts(run):
         return False
@@ -110,7 +112,9 @@ def _shows_convergence(run: Run) -> bool:
 
 
 def _recorded_keys(run: Run) -> tuple[str, ...]:
-    """Return the keys of the quantities recorded in several rounds, as many as fit into an overview."""
+    """Return the keys of the quantities that were recorded in at least two rounds, limited to as many as fit
+    into the default figure.
+    """
     keys, room = [], _OVERVIEW_PANELS if len(run.record) else 0
     for key in dict.fromkeys(quantity.key for quantity in run.quantities if quantity.key not in ALWAYS):
         series = called(run, key) if room else []
@@ -319,7 +323,9 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
 
 
 def _outcome_panels(runs: Sequence[Run], name: str, agents: Sequence[str]) -> list[Panel]:
-    """Return the panels of the outcome, or of a quantity that was recorded in a single round."""
+    """Return panels of the agents' final values if ``name`` is "outcome" or a quantity that was recorded in
+    too few rounds for a curve. Otherwise return [].
+    """
     column = next((q.name for q in runs[0].quantities if q.key == name and q.of == "agent"), None)
     if column is None:
         wanted = name == "outcome"
@@ -366,7 +372,7 @@ def _headline(run: Run) -> str:
 
 
 def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
-    """Give the panels a common round axis. For a single run, also shade the setup phase."""
+    """Give all panels the same x axis of rounds. For a single run, also shade the setup phase."""
     if not every:
         return
     units = sorted({run.unit for run in runs})
@@ -397,7 +403,7 @@ def _phases(axes: Any, run: Run, end: int) -> None:
     if axes.get_title(loc="left"):
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
-    if 0 < play <= 0.7 * end:  # a later label would overlap the one at the end
+    if 0 < play <= 0.7 * end:  # further right, the setup label would overlap the label of the last round
         labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(

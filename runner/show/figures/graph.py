@@ -30,7 +30,8 @@ _MOST_CLEAR = 1500  # fade the edges if there are more than this
 
 
 def final_values(run: Run, what: str) -> tuple[str, dict[str, float]]:
-    """Return a quantity's label and the first entry of each agent's final value.
+    """Return the label of a quantity, such as the allocation, and each agent's final value of it. For a
+    vector, only the first entry is used.
 
     Args:
         what: the quantity's key. If the run lacks the default (``USUAL``), its first quantity is used.

@@ -41,7 +41,7 @@ _OVERSHOOT = 10  # use a symlog axis if the peak exceeds this multiple of the fi
 
 
 def draw_series(axes: Any, series: Series, inches: float) -> None:
-    """Draw a series of one run, with labels at the ends of the lines."""
+    """Plot one quantity of one run against rounds, with labels at the ends of the lines."""
     _scale(axes, [series])
     rounds, values = series.rounds, series.values
     if series.log:
@@ -64,7 +64,9 @@ def draw_series(axes: Any, series: Series, inches: float) -> None:
 
 
 def draw_runs(axes: Any, every: Sequence[Series], inches: float) -> None:
-    """Draw the median and range over agents for each run, or the maximum for distances and links."""
+    """Plot one quantity for several runs, showing each run's median and range over its agents. For error
+    measures and per-link quantities, show only each run's maximum.
+    """
     _scale(axes, every)
     largest = every[0].log or every[0].of == "link"
     for k, series in enumerate(every):
@@ -157,12 +159,14 @@ def _scale(axes: Any, every: Sequence[Series]) -> None:
 
 
 def shows_targets(series: Series) -> bool:
-    """Return whether the series has targets, and few enough distinct ones to mark."""
+    """Return whether to mark the values that the lines should converge to. They are marked if there are
+    between 1 and ``MANY`` distinct ones.
+    """
     return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MANY
 
 
 def _targets(axes: Any, series: Series) -> None:
-    """Mark the target values at the last round."""
+    """Mark, at the last round, the values that the lines should converge to."""
     if shows_targets(series):
         wanted = np.unique(series.targets[np.isfinite(series.targets)])
         x = np.full(wanted.size, series.rounds[-1])

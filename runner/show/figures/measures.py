@@ -1,4 +1,4 @@
-"""Convergence measures computed from a record: the error per round and the observed rate."""
+"""Compute the error per round and the observed convergence rate from a run's recorded measurements."""
 
 from __future__ import annotations
 

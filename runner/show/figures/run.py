@@ -1,4 +1,4 @@
-"""Loading of a run's result, record and scenario for plotting."""
+"""Load a run's result, recorded measurements and scenario for plotting."""
 
 from __future__ import annotations
 
@@ -25,12 +25,16 @@ if TYPE_CHECKING:
 
 
 class ForwardFilledRecord(record.Record):
-    """A record in which slow or stopped agents keep their last value, for asynchronous runs."""
+    """The measurements of an asynchronous run, in which slow or stopped agents keep their last recorded
+    value.
+    """
 
     def series(
         self, name: str, epoch: int | None = None
     ) -> tuple[record.Integers, record.Vector, tuple[str, ...]]:
-        """Return ``Record.series`` with gaps forward-filled. NaN remains only before an agent's first row."""
+        """Return a measurement by round and agent, filling each gap with the agent's previous value. NaN
+        remains only before an agent's first value.
+        """
         rounds, values, agents = super().series(name, epoch)
         # For each round and agent, the index of the most recent row that has a value.
         last = np.maximum.accumulate(np.where(np.isnan(values), -1, np.arange(rounds.size)[:, None]), axis=0)
@@ -83,7 +87,8 @@ class Run:
     @cached_property
     def play(self) -> int:
         """The first round after setup, that is, the first in which a quantity was recorded."""
-        # An unfinished run lists all measurements, and some of those start during discovery.
+        # For an unfinished run, use only the first quantity. Its list includes every measurement, and some
+        # are already recorded during setup, while the agents discover the graph.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))
@@ -151,7 +156,7 @@ def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScen
 
 
 def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
-    """Return a quantity for each measurement of an unfinished run.
+    """Return a plottable ``Quantity`` for each measurement that an unfinished run has recorded.
 
     The mechanism's target quantity comes first, if it was recorded and can be computed without a result.
     """

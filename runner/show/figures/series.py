@@ -1,4 +1,4 @@
-"""Time series extracted from a run's record, with one line per agent or link."""
+"""Time series extracted from a run's recorded measurements, with one plotted line per agent or link."""
 
 from __future__ import annotations
 
@@ -67,7 +67,9 @@ class Series:
 
 
 def measured(run: Run, quantity: Quantity) -> list[Series]:
-    """Return one series per entry of the quantity (such as per good), or [] if it was not recorded."""
+    """Return the recorded time series of a quantity, or [] if it was not recorded. A vector quantity gives
+    one series per entry, such as one per good.
+    """
     if quantity.read is None:
         rounds, values, names = run.record.goods(quantity.name)
     else:
@@ -80,7 +82,8 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
         return []
     count = values.shape[2]
     nothing = [math.nan] * count
-    # A protocol may record a different number of entries than its result has. The target then does not apply.
+    # Ignore target vectors whose length differs from the recorded vector's. A protocol may record more or
+    # fewer entries than its result has.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
     targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
     entries = run.result.presentation.get("names", {}).get(quantity.each, ())
@@ -105,14 +108,16 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
 
 
 def called(run: Run, key: str) -> list[Series]:
-    """Return the series for a ``--what`` key, or [] if the run has no such quantity."""
+    """Return the time series of the quantity that ``vicinal plot --what KEY`` selects, or [] if the run has
+    no such quantity.
+    """
     return [
         series for quantity in run.quantities if quantity.key == key for series in measured(run, quantity)
     ]
 
 
 def _known(series: Series) -> Series:
-    """Drop the lines that have no data."""
+    """Return the series without the agents or links that have no recorded value."""
     keep = np.flatnonzero(~np.isnan(series.values).all(axis=0))
     names = tuple(series.names[k] for k in keep)
     return replace(series, values=series.values[:, keep], names=names, targets=series.targets[keep])

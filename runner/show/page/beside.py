@@ -67,7 +67,7 @@ class PageProcess:
 
 
 async def _show(sock: socket.socket, run_dir: Path) -> None:
-    """Wait for the run to start, then serve it until standard input closes."""
+    """Wait for the run to start, then serve its web page until standard input closes."""
     over = asyncio.Event()
     asyncio.get_running_loop().add_reader(sys.stdin.fileno(), over.set)
     serving = asyncio.create_task(_begun(sock, run_dir), name="page")

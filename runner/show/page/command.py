@@ -107,7 +107,9 @@ def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
 
 
 def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
-    """Return the run or scenario to show, and the options for starting it (None for an existing run)."""
+    """Return the run directory or scenario that the command line names, and the options to pass to ``vicinal
+    run``. The options are None if the run already exists.
+    """
     # With --live, all positional arguments are passed on to the new run.
     rest = [*([arguments.run] if arguments.run is not None else []), *arguments.options]
     if arguments.live is None:
@@ -124,7 +126,8 @@ def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
 
 
 def _folder(path: Path, *, listed: bool) -> bool:
-    """Return whether to show a list of runs. This validates the path before the port is opened.
+    """Return whether the web page should list a folder's runs instead of showing a single run. This also
+    validates the path before the server's port is opened.
 
     Raises:
         UserError: if the path is neither a run nor a folder of runs.

@@ -1,4 +1,4 @@
-"""Tracking of a run through its directory and, while it is live, through the broker.
+"""Track a run for the web page by reading its directory and, while it is live, its MQTT messages.
 
 Telemetry from the broker arrives within a quarter of a second but may have gaps. The files are complete but a
 second old. Both feed the same frames, which ignore duplicate rows. When the run ends, the whole record is
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 
 # Seconds between polls of the directory. The recorder writes once per second.
 LOOK_EVERY = 0.5
-# Seconds between reads of the record while the broker supplies the same data. Fewer reads leave more CPU
-# time for the run.
+# Seconds between reads of the measurement files while the broker delivers the same data. Fewer reads leave
+# more CPU time for the run.
 READ_EVERY = 5.0
 # Stop reconnecting after MOST_LOSSES consecutive connections that each lasted less than LASTING seconds. The
 # embedded Mosquitto uses the user name as client id, so two pages would keep disconnecting each other.
@@ -93,7 +93,8 @@ class Follower:
         Raises:
             UserError: if the record is of another version, or a run that has ended recorded nothing.
         """
-        live = scenes.alive(self.scene.run_dir)  # must precede reading the outcome; see _look
+        # Check this before reading the result, or a run that ends in between would seem to have crashed.
+        live = scenes.alive(self.scene.run_dir)
         self._took(scenes.ended(self.scene.run_dir))
         self.live = self.outcome is None and live is not None
         self.frames = self._frames()
@@ -102,7 +103,9 @@ class Follower:
             self._conclude()
 
     def _took(self, outcome: dict[str, Any] | None) -> None:
-        """Store the run's outcome and derive its result and verdict."""
+        """Keep the run's result or failure, given as JSON data, and derive the verdict that the
+        page shows.
+        """
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
         if self.result is not None and (
@@ -111,7 +114,7 @@ class Follower:
             self._said["charts"] = [asdict(chart) for chart in charts]
 
     def _frames(self) -> Frames:
-        """Create empty frames for this run."""
+        """Create an empty buffer for this run's downsampled measurements."""
         aim = self.scene.aim if self.scene.aim is not None else scenes.aim_of(self.result)
         return Frames(self.scene.agents, aim, scenes.began(self.scene.meta))
 
@@ -137,7 +140,7 @@ class Follower:
         self._conclude()
 
     def _conclude(self) -> None:
-        """Mark the run as no longer live and, if it has a result, all agents as gone."""
+        """Mark the run as no longer live. If it produced a result, also mark all agents as having exited."""
         self.live, self.connected = False, False
         finished = self.outcome is not None and "failed" not in self.outcome
         if finished:
@@ -156,7 +159,9 @@ class Follower:
             await self._stop_listening()
 
     async def _look(self) -> None:
-        """Load new data from the directory, and connect to the broker once the run announces it."""
+        """Load new data from the run directory. Connect to the broker once ``live.json`` gives its
+        address.
+        """
         run_dir = self.scene.run_dir
         # Check liveness first. In the other order, a run that ends between the two calls would appear to have
         # died without a result.
@@ -190,7 +195,9 @@ class Follower:
         self._conclude()
 
     def _load(self, frames: Frames, found: record.Record) -> None:
-        """Load the record into the frames, up to the round that produced the outcome if that is known."""
+        """Load the recorded measurements into the display frames. For a finished run, omit the rounds after
+        the one that produced the outcome.
+        """
         if self.result is not None and self.outcome is not None:
             family = self.scene.loaded.family
             found = family.counted(found, family.upgraded(self.outcome))
@@ -203,20 +210,24 @@ class Follower:
 
     @property
     def _silent(self) -> bool:
-        """Whether the run has a result and is not expected to have a record."""
+        """Whether the run has a result and may lack per-round measurements, because recording is off or its
+        mechanism need not record any.
+        """
         loaded = self.scene.loaded
         nothing = not loaded.spec.record.every or loaded.family.silent(loaded.contract())
         return self.result is not None and nothing
 
     def _load_end(self, frames: Frames, result: Result) -> None:
-        """Add the final values as a single frame, for a run without a record."""
+        """Add the agents' final values as the only display frame, for a run that recorded no measurements."""
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
         times = np.array([(scenes.began(self.scene.meta) or 0.0) + result.seconds])
         for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
     def _happened(self) -> list[dict[str, Any]]:
-        """Return the logged events, with agent ids replaced by indices."""
+        """Return the run's logged faults and restarts, with each agent id replaced by its index in the list
+        of displayed agents.
+        """
         events = []
         for event in journal.read(self.scene.run_dir):
             numbers = [self._number[agent] for agent in event["agents"] if agent in self._number]
@@ -237,7 +248,7 @@ class Follower:
                 on_loss=lambda reason: self._heard(False),
             )
         except BrokerError:
-            self._heard(False)  # the page shows this and falls back to the files
+            self._heard(False)  # the page shows "disconnected" status and reads the run's files instead
         finally:
             await connection.close()
 
@@ -248,7 +259,7 @@ class Follower:
         else:
             self._losses = self._losses + 1 if now - self._since < LASTING else 1
         if self._losses >= MOST_LOSSES and self._listening is not None:
-            self._listening.cancel()  # fall back to the files
+            self._listening.cancel()  # rely on the run's files from now on
         self.connected = connected
         self.version += 1
 
@@ -272,7 +283,8 @@ class Follower:
             if source.channel == topics.TELEMETRY:
                 batch = decode_batch(payload, source.src)
                 if self.states[number] == _STATES[status.JOIN]:
-                    # Host groups publish no state changes per agent, so infer the state from the telemetry.
+                    # Agents that run as a group in one process publish no individual state changes, so treat
+                    # an agent as up once its telemetry arrives.
                     self.states[number] = _STATES[status.UP]
                     self.version += 1
                 self.frames.add(
@@ -289,7 +301,9 @@ class Follower:
             self.rejected[error.kind] += 1
 
     def sketch(self) -> dict[str, Any]:
-        """Return the run's state without the frames. Browsers receive it initially and on every change."""
+        """Return the run's status, events and verdict as JSON data, without the per-round measurements.
+        Browsers receive this when they connect and on every change.
+        """
         return {
             "version": self.version,
             "live": self.live,
@@ -303,11 +317,11 @@ class Follower:
 
 
 def _final_values(result: Result) -> dict[str, dict[str, float]]:
-    """Return agent -> series -> its value in the result."""
+    """Return the final values in a run's result, as agent -> measurement name -> value."""
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-            if quantity.each == "stage" and own:  # the record has one stage per frame
+            if quantity.each == "stage" and own:  # the page shows one stage at a time; use the last
                 columns.setdefault(agent, {})[quantity.name] = own[-1]
                 continue
             several = [f"{quantity.name}.{k}" for k in range(len(own))]
@@ -316,7 +330,8 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     return columns
 
 
-# The run-wide result fields sent to the browser. Per-agent values are in the frames.
+# The fields of the result that are sent to the browser. They describe the whole run; per-agent values are
+# sent with the measurements.
 _SHOWN = (
     "rounds",
     "play_rounds",

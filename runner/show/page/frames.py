@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]
 
-CAPACITY = 720  # must be even; roughly the width of a chart in pixels
+CAPACITY = 720  # the most frames per run; must be even, and is roughly the width of a chart in pixels
 # Budget of values sent to a browser (24 MB of float32). Runs with many agents get fewer frames.
 NUMBERS = 6_000_000
 # Maximum number of series shown. They are sorted with those in _FIRST at the front.
@@ -29,7 +29,7 @@ MOST_SERIES = 12
 ERROR, RESIDUAL, THRESHOLD = "error", "residual", "threshold"
 LARGEST = (ERROR, RESIDUAL, "gap_part")
 _FIRST = ("error", "allocation", "estimate", "known", "price", "tax", "residual")
-# Hidden measurements: constants that are recorded once, and series with one column per link.
+# Measurements that the page hides: constants that are recorded once, and series with one column per link.
 _UNSHOWN = re.compile(
     r"(N|diameter|depth|step|threshold|xi|delta|L|contraction_bound|guaranteed|quote|link_price)(\..*)?\Z"
 )
@@ -102,7 +102,7 @@ class Frames:
     # -- input -----------------------------------------------------------------------------------------
 
     def load(self, record: Record) -> None:
-        """Add the rows of a record, which may be partial."""
+        """Add a run's recorded measurements to the frames. They may cover only part of the run."""
         if not len(record):
             return
         order = np.lexsort((record.round, record.agent, record.epoch))
@@ -130,7 +130,8 @@ class Frames:
         columns: Sequence[str],
         values: Vector,
     ) -> None:
-        """Add rows of one agent, in ascending round order. Rows already present are ignored.
+        """Add one agent's measurements, given as one row per round in ascending order. Rounds that were
+        already added are ignored.
 
         Args:
             agent: the agent's id. Agents that are not displayed are ignored.
@@ -146,7 +147,8 @@ class Frames:
         self._put(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
 
     def finish(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
-        """Put the agents' results into the last frame, for the agents that were recorded.
+        """Write the agents' final values into the last display frame. Agents without recorded measurements
+        are skipped.
 
         A record ends before the last round, and a result may be an average or an earlier iterate.
         Results that were never recorded become series with this single value.
@@ -170,7 +172,7 @@ class Frames:
                 if f"{name}.0" not in self.values:
                     self._known(name)
             for name, (_, values) in (self._error(number, columns) | columns).items():
-                for series in self.values.keys() & {name, f"{name}.0"}:  # a lone good may be stored as ".0"
+                for series in self.values.keys() & {name, f"{name}.0"}:  # a single good may be named "NAME.0"
                     self.values[series][frame, number] = values[0]
 
     def _current(self, epoch: int) -> bool:
@@ -186,7 +188,9 @@ class Frames:
     def _put(
         self, agent: int, rounds: Integers, times: Vector, columns: Mapping[str, tuple[Integers, Vector]]
     ) -> None:
-        """Store one agent's measurements. Each column has its own ascending list of rounds."""
+        """Store one agent's measurements in the frames. ``columns`` maps each measurement's name to its own
+        ascending rounds and its values.
+        """
         at = rounds // self.stride
         new = rounds > self._round[at, agent]
         if not new.any():
@@ -211,7 +215,7 @@ class Frames:
                 column = series[:, agent]
                 np.fmax.at(column, place, values[fresh].astype(np.float32))
             else:
-                # If several rows fall into one frame, NumPy keeps the last one.
+                # If several rounds fall into one frame, this assignment keeps the last round's value.
                 series[place, agent] = values[fresh]
         at, rounds = at[new], rounds[new]
         self._round[at, agent] = rounds

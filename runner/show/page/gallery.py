@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 # Maximum number of open runs. The least recently used one is closed first.
 MOST_OPEN = 12
-# The result fields included in each row of the list.
+# The fields of each run's result that the list of runs shows.
 _FACTS = (
     "agents",
     "rounds",
@@ -67,7 +67,8 @@ class Gallery:
         return row
 
     async def find(self, name: str) -> Pusher | None:
-        """Open the named run, following it if it is live. Return None if it does not exist.
+        """Open the run with this directory name, and keep reading its updates if it is in progress. Return
+        None if it does not exist.
 
         Raises:
             UserError: if the run cannot be shown, with a one-line reason.
@@ -121,7 +122,9 @@ async def _end(tasks: Sequence[asyncio.Task[None]]) -> None:
 
 
 def distance(follower: Follower) -> dict[str, Any]:
-    """Return the largest error over agents in each frame, or the largest residual if there is no target."""
+    """Return a run's convergence curve: the largest error over its agents, by round. If the optimum is
+    unknown, use the largest of the residuals that the agents recorded instead.
+    """
     frames = follower.frames
     name = next((name for name in ("error", "residual") if name in frames.values), None)
     if name is None:
@@ -136,7 +139,7 @@ def distance(follower: Follower) -> dict[str, Any]:
 
 
 def _described(run: Path) -> dict[str, Any]:
-    """Summarise a run from its JSON files, without reading the record."""
+    """Summarise a run from its JSON files, without reading its per-round measurements."""
     try:
         meta = directory.read_meta(run)
         outcome = scene.ended(run)

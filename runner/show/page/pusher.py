@@ -115,7 +115,9 @@ def bounds(frames: Frames) -> dict[str, Any]:
 
 
 def told(follower: Follower) -> dict[str, Any]:
-    """Return the initial description of a run for the browser. Frames are fetched separately."""
+    """Return the data that a browser loads first: the run's description, graph and status. The per-round
+    measurements are fetched separately.
+    """
     scene = follower.scene
     return {
         **scene.facts,
@@ -128,7 +130,8 @@ def told(follower: Follower) -> dict[str, Any]:
 
 
 def packed(follower: Follower) -> bytes:
-    """Encode all frames as a 4-byte header length, a JSON header and the frame data.
+    """Encode a run's downsampled measurements for the browser, as a 4-byte header length, a JSON header and
+    the float32 values.
 
     The header is sent with the data because the dimensions may change between two requests.
     """

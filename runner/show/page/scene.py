@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
 # In a run with more agents than this, only the recorded agents are drawn.
 MOST_AGENTS = 2000
-# Computing the optimum can mean solving a convex program. Above this many agents it is skipped, and the page
-# shows no error while the run is live.
+# With more agents than this, the page omits the distance from the optimum while the run is live, because
+# computing the optimum can mean solving a convex program.
 AIM_AGENTS = 2000
 
 
@@ -69,7 +69,8 @@ class Scene:
 
 
 def read(run_dir: Path) -> Scene:
-    """Load the scene from the directory of a finished or unfinished run.
+    """Load the static data for the web page, such as agents and graph, from the directory of a finished or
+    unfinished run.
 
     Raises:
         UserError: if it is not a run directory, is incomplete or has an unsupported format.
@@ -90,7 +91,7 @@ def read(run_dir: Path) -> Scene:
 
 
 def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
-    """Build the scene for an already loaded scenario."""
+    """Build the static data for the web page, such as agents and graph layout, from a loaded scenario."""
     everybody = loaded.agents
     agents = (
         everybody if len(everybody) <= MOST_AGENTS else tuple(sorted(loaded.recorded)) or everybody[:1000]
@@ -103,7 +104,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     ]
     wanted = _wanted(loaded)
     aim = _aim(wanted)
-    # Use a generic label if the target is not known in advance.
+    # Use a generic label if the values that the run should converge to are not known in advance.
     target = wanted.target if wanted is not None else "the outcome"
     rules, spec = loaded.contract(), loaded.spec
     legend = loaded.environment.legend(loaded.game())
@@ -120,7 +121,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
         "tolerance": rules.get("stopping", {}).get("tolerance"),
-        # Counts and probabilities reach their targets exactly, which a log axis cannot show.
+        # The error of counts and probabilities reaches exactly 0, which a log axis cannot show.
         "linear": wanted is not None and wanted.unit in ("agents", "probability"),
         "seed": spec.seed,
         "recorded": len(loaded.recorded),
@@ -155,7 +156,9 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
 
 
 def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, Any]:
-    """Describe the shared links and their users, with a map layout if the links have endpoints."""
+    """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
+    named locations, also lay those out on a map.
+    """
     ends = sorted({place for link in legend.links for place in link.ends or ()})
     where: dict[str, int] = {place: k for k, place in enumerate(ends)}
     joined = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
@@ -210,7 +213,7 @@ def ended(run_dir: Path) -> dict[str, Any] | None:
 
 
 def _wanted(loaded: LoadedScenario) -> Quantity | None:
-    """Return the mechanism's target quantity, if it can be computed before the run ends."""
+    """Return the values that the run should converge to, or None if they are unavailable before it ends."""
     if len(loaded.agents) > AIM_AGENTS or _changing(loaded):
         return None
     return loaded.family.target(loaded.game())
@@ -233,14 +236,17 @@ def _changing(loaded: LoadedScenario) -> bool:
 
 
 def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None:
-    """Parse the outcome into a ``Result``. Return None for a failed or unfinished run."""
+    """Convert the contents of ``result.json`` to a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
-    # The stored view gains its checks and quantities when the run ends.
+    # Reload a run that was opened without its mechanism's code: the checks and quantities that replace the
+    # code are only written when the run ends.
     loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 
 
 def aim_of(result: Result | None) -> ConvergenceTarget | None:
-    """Return the target stored in a result, which is computed for each agent's final component."""
+    """Return the values that the agents should have converged to, as stored in a run's result, or None. They
+    are computed separately for each connected component at the end of the run.
+    """
     return _aim(next((q for q in result.quantities if q.of == "agent"), None)) if result is not None else None

@@ -143,7 +143,7 @@ def application(home: Pusher | Gallery) -> ASGI:
         Route(f"{at}/events", of_run(events)),
     ]
     if several:
-        # Compose projects use /run as the page's health check.
+        # Serve /run for a folder too, because Docker Compose projects use it as the health check.
         routes += [Route("/", overview), Route("/runs", runs), Route("/run", runs)]
     return guarded(Starlette(routes=routes))
 

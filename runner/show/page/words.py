@@ -23,7 +23,7 @@ MOST_GOODS = 3  # maximum number of goods that get a summary line
 MOST_NUMBERS_EACH = 6  # longer vectors are omitted from the summary
 # Maximum number of link values sent to a browser. Longer series are subsampled.
 MOST_NUMBERS = 200_000
-_MOST_ROWS = 500  # agents in the outcome table
+_MOST_ROWS = 500  # the most agents that the page lists in the outcome table
 
 
 def verdict(result: Result, legend: Legend) -> dict[str, Any]:
@@ -57,7 +57,9 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
 
 
 def _welfare_gap(result: Result) -> Iterator[str]:
-    """Yield the welfare line if a run passed although its welfare visibly differs from the optimum."""
+    """Yield a summary line about the welfare if the run passed its checks although its welfare differs from
+    the optimum by more than 0.1 %. Otherwise yield nothing.
+    """
     welfare, optimum = (result.numbers.get(key) for key in ("welfare", "optimal_welfare"))
     if result.passed and welfare and optimum and not math.isclose(welfare, optimum, rel_tol=1e-3):
         yield from (
@@ -104,7 +106,9 @@ def _shares(amounts: Mapping[str, float], givers: frozenset[str]) -> Iterator[st
 
 
 def _common(quantity: Quantity, legend: Legend) -> str:
-    """Describe a quantity's common value or its range over agents. Return "" for long vectors."""
+    """Return a summary line with a quantity's range over the agents, or its single value if they agree.
+    Return "" for vectors too long to list.
+    """
     rows = [own for own in quantity.values.values() if own]
     count = max(map(len, rows), default=0)
     if not 0 < count <= MOST_NUMBERS_EACH or min(map(len, rows)) < count:
@@ -162,7 +166,7 @@ def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
             every = max(1, math.ceil(values.size / MOST_NUMBERS))
             keep = np.unique(np.append(np.arange(0, len(rounds), every), len(rounds) - 1))
             rounds, values = rounds[keep].tolist(), values[keep].tolist()
-            if all(quantity.values.get(name) for name in names):  # make the result the last point
+            if all(quantity.values.get(name) for name in names):  # end the curves at the final values
                 before = sum(round_ < result.rounds - 1 for round_ in rounds)
                 rounds = [*rounds[:before], result.rounds - 1]
                 values = [*values[:before], [quantity.values[name][0] for name in names]]

@@ -166,7 +166,7 @@ class Page {
     // A one-shot mechanism has no curves; its result is in the outcome table.
     const flat = !this.sketch.live && this.sketch.verdict?.table?.rows.length > 0 && !names.some((name) => this.hasCurve(name));
     document.querySelector("main").classList.toggle("flat", flat);
-    // Open the chart on a series with a history, rather than on one that has only a final value.
+    // Initially select a series that was recorded over several rounds, not one that has only a final value.
     const first = [...sizes, ...names].find((name) => this.hasCurve(name)) ?? sizes[0] ?? names[0];
     if (first !== undefined) this.chooseSeries(names.includes(this.below.name) ? this.below.name : first);
   }
@@ -293,7 +293,7 @@ class Page {
     if (this.graph.moving) this.ask();
   }
 
-  // Update the expensive views. This runs only a few times per second.
+  // Update the per-agent chart and the table, which are slow to draw. This runs only a few times per second.
   slow() {
     clearTimeout(this.late);
     this.late = 0;
@@ -314,7 +314,7 @@ class Page {
     const { run, data } = this;
     const agent = this.chosen?.agent;
     const used = ({ users }) => users.some(([i]) => i === agent);
-    // A link may be an agent that posts its price.
+    // A shared link may itself be an agent, which sets the link's price.
     const posted = data.series.has("price") ? data.asOf("price", this.frame) : [];
     const prices = new Map(run.network.links.map(({ name }) => [name, posted[run.ids.indexOf(name)]]));
     this.network.show({

@@ -1,4 +1,5 @@
-// The run's frames as received from the server. Each frame has one value per agent and series.
+// The run's measurements as received from the server, divided into frames. A frame covers one or more
+// consecutive rounds and has one value per agent and series.
 
 export class Data {
   constructor() {
@@ -31,7 +32,8 @@ export class Data {
     this._tell(0, head.used);
   }
 
-  // Apply an incremental update. Return false if its generation differs, so all data must be fetched again.
+  // Apply an incremental update. Return false if the server has rebuilt its frames since the last fetch,
+  // in which case all data must be fetched again.
   take(news) {
     if (news.generation !== this.generation) return false;
     if (news.data === undefined) return true;

@@ -46,7 +46,7 @@ export function statesAt(data, sketch, frame, following, unrecorded) {
   const left = leftBy(sketch.events, now, data.began);
   const over = !sketch.live && sketch.outcome !== null && sketch.outcome.failed === undefined;
   const ended = over && frame === data.last;
-  // If the mechanism has no threshold, a passed run implies that all agents converged.
+  // If the mechanism has no convergence threshold, a passed run implies that all agents converged.
   const playing = (limited) => (!ended ? "playing" : limited || !sketch.verdict?.kept ? "stopped" : "done");
   const states = new Array(data.agents);
   for (let i = 0; i < data.agents; i++) {
