@@ -96,7 +96,7 @@ def block_of(
     parts: Mapping[AgentId, AgentConfig], protocol: Callable[[AgentConfig, Any], Protocol] = protocol_of
 ) -> Block:
     """Return an object that advances several agents of one process together, round by round. It uses the
-    mechanism's vectorised implementation if there is one, and each agent's own protocol otherwise.
+    mechanism's vectorised implementation if one applies, and each agent's own protocol otherwise.
 
     Args:
         parts: each member's configuration. All must have the same public rules.

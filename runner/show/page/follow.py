@@ -248,7 +248,7 @@ class Follower:
                 on_loss=lambda reason: self._heard(False),
             )
         except BrokerError:
-            self._heard(False)  # the page shows "disconnected" status and reads the run's files instead
+            self._heard(False)  # the page shows the lost connection and uses the run's files instead
         finally:
             await connection.close()
 
