@@ -21,11 +21,14 @@ if TYPE_CHECKING:
 
 
 def checked(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the comparison of all reported fields, then the mechanism's checks."""
+    """Yield a check that compares each agent's result with recomputed values, then the checks of the
+    mechanism's guarantees.
+    """
     game, results = evidence.loaded.game(), evidence.results
     table: Table = ()
     if (solver := solver_of(game.rules)) is not None:
-        # The linear program has many solutions, so the table is verified instead of solved again.
+        # The linear program for the taxes has many solutions. Verify the tax table that most agents report
+        # instead of solving the program again.
         table = Counter(tuple(result["table"]) for result in results.values()).most_common(1)[0][0]
         if fault := solver.fault(setting_of(game.rules), beliefs_of(game.rules), len(game.private), table):
             holder = next(i for i, result in results.items() if tuple(result["table"]) == table)

@@ -1,4 +1,4 @@
-"""Translate utilities in the common spelling into the types of fair sharing."""
+"""Convert a scenario's table of quadratic utilities to fair-sharing types: one number per agent."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ _EXPECTED = (
 
 
 def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, Any]:
-    """Return each agent's type, and add the valuation and the set of types to ``section``.
+    """Derive each agent's type (its valuation parameter) from a table of utilities. Add the name of the
+    valuation function and the list of possible types to the environment ``section``.
 
     A table with a single column contains the types themselves.
     """

@@ -56,7 +56,7 @@ class FairSharingResult:
 def sharing(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Report a type, then compute this agent's share and tax from all reports.
+    """Run one agent: announce its type, then compute its share and tax from all agents' announced types.
 
     Args:
         part: the agent's configuration.
@@ -66,7 +66,7 @@ def sharing(
     kind = _kind(part, strategy)
     nudge = nudged(strategy, int(part.private["kind"]), kind, part.rules.get("nudge", 0.0))
     solver, known, table = solver_of(part.rules), None, tuple[float, ...]()
-    if solver is not None:  # agree on the tax table before any agent reports
+    if solver is not None:  # agree on the tax table before any agent reveals its type
         known = yield from survey(part.agent)
         table = yield from agreeing(part, known, solver)
     routes, heard = yield from reporting(part, known, kind, nudge)
@@ -84,7 +84,8 @@ def sharing(
 def buying(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Buy the optimal amount at the supplier's price, which depends on the number of households.
+    """Run one household under peak-load pricing. It buys its optimal amount at the supplier's price, which
+    depends on the number of households.
 
     No types are revealed. The arguments are those of ``sharing``.
     """
@@ -95,8 +96,8 @@ def buying(
 
 
 def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
-    """Return this agent's nudge (its extra amount) and its cost, net of the rebate from the others'
-    nudges.
+    """Return the extra amount that this agent requested on top of its share, and its net payment for that
+    amount. Each agent's payment is refunded to the other agents in equal parts.
     """
     setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}
@@ -107,7 +108,8 @@ def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -
 def agreeing(
     part: AgentConfig, routes: Routes, solver: ModuleType
 ) -> Generator[Say, Heard, tuple[float, ...]]:
-    """Agree on a tax table: the agent with the smallest id computes it, and all agents relay and verify it.
+    """Agree on a table of taxes for all possible type reports. The agent with the smallest id computes the
+    table, and all agents relay and verify it.
 
     Raises:
         BadTaxes, TooFew: at every agent in the same round.
@@ -144,7 +146,7 @@ def _settled(
     table: tuple[float, ...] = (),
     more: tuple[float, float] = (0.0, 0.0),
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Compare the computed outcome with the neighbours, and return this agent's result.
+    """Check that the neighbours computed the same shares and taxes, and return this agent's result.
 
     ``more`` holds an amount and a tax to add to those of the agent's type.
     """

@@ -1,4 +1,5 @@
-"""The fair allocation, which maximises the sum of g(v_i) minus the supply cost, with g(z) = z - eps z^2.
+"""Compute the fair allocation. It maximises the sum of v - eps v^2 over the agents' valuations v, minus the
+supply cost. A larger eps favours more equal valuations.
 
 See equations 5.3 and 5.4 of Sinha's thesis. Agents of one type get equal shares, so an allocation has one
 number per type and depends only on the type counts.
@@ -16,7 +17,8 @@ from vicinal.mechanisms.fair.valuations import PARABOLAS, value
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# The tolerance of the price search. Amounts need only 1e-9, but the extra steps are cheap.
+# The tolerance of the search for the market-clearing price. Shares need an accuracy of only 1e-9, but the
+# extra iterations are cheap.
 ENOUGH = 1e-13
 
 
@@ -47,7 +49,8 @@ class SharingProblem:
         """An upper bound on any agent's share, which serves as the scale of amounts."""
         if self.form == "grid":
             return max(2.0 * self.types[-1], self.minimum)
-        return min(self.capacity, 1.0) if self.form == "corn" else self.capacity  # corn saturates at 1
+        # The `corn` valuation stops growing at the amount 1.
+        return min(self.capacity, 1.0) if self.form == "corn" else self.capacity
 
     def at(self, eps: float) -> SharingProblem:
         """Return a copy with a different fairness parameter."""
@@ -70,7 +73,9 @@ class SharingProblem:
         return 2.0 * max(self.types[kind] - price, 0.0)
 
     def welfare(self, counts: tuple[int, ...]) -> float:
-        """Return the optimal sum of valuations minus the supply cost; 0 if there are no agents."""
+        """Return the largest possible sum of valuations minus the supply cost, given the number of agents of
+        each type. Return 0 if there are no agents.
+        """
         if not any(counts):
             return 0.0
         shares = allocate(self.at(0.0), counts)
@@ -80,7 +85,8 @@ class SharingProblem:
 
 @functools.lru_cache(maxsize=1 << 14)
 def allocate(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
-    """Return the share of an agent of each type. Absent types get their demand at the same price.
+    """Return the fair share of one agent of each type. For a type that no agent has, return what it would
+    demand at the market-clearing price.
 
     Args:
         counts: the number of agents of each type.
@@ -135,8 +141,8 @@ def _price(excess: Callable[[float], float], dearest: float, enough: float) -> f
 
 
 def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
-    """Allocate for linear valuations in closed form, adding types from the highest while shares are
-    positive.
+    """Return each type's share for linear valuations, in closed form. Types are served from the highest down,
+    until the next type's share would not be positive.
     """
     types, eps, capacity = setting.types, setting.eps, setting.capacity
     there = [k for k in reversed(range(len(types))) if counts[k]]
@@ -154,7 +160,9 @@ def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ..
 
 
 def _share(setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
-    """Return this type's share if the capacity is divided between it and the types in ``served``."""
+    """Return the share of an agent of type ``kind`` if only that type and those in ``served`` divide the
+    capacity.
+    """
     types, eps = setting.types, setting.eps
     among = [*dict.fromkeys((*served, kind))]
     if eps == 0.0:

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.tables import Table
 
 Row = tuple[dict[int, float], float]
-# The most entries in a table. Such a table easily fits in a message and takes about a second to solve.
+# The most entries in a tax table. Such a table easily fits in a message and takes about a second to compute.
 MOST = 1 << 12
-# The largest budget imbalance allowed, relative to the limit on taxes.
+# The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCED = 1e-9
 
 
@@ -35,13 +35,15 @@ def size(types: int, agents: int) -> int:
 
 
 def place(types: int, kinds: Sequence[int], agent: int) -> int:
-    """Return the table index of an agent's tax, given all reports and the agent's position in id order."""
+    """Return the index of one agent's tax in the flat tax table. ``kinds`` holds all agents' reported types
+    in id order, and ``agent`` is a position in that order.
+    """
     profile = functools.reduce(lambda at, kind: at * types + kind, kinds, 0)
     return profile * len(kinds) + agent
 
 
 def largest(setting: SharingProblem) -> float:
-    """Return the limit on taxes: the highest possible valuation."""
+    """Return the largest absolute tax allowed, which is the highest valuation that any agent can have."""
     top = setting.types[-1]
     return top * setting.capacity if setting.form == "linear" else PARABOLAS[setting.form].highest(top)
 
@@ -62,7 +64,9 @@ def payoff(
 
 @functools.lru_cache(maxsize=4)
 def rows(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[Row, ...]:
-    """Return the incentive constraints, one per misreport, as (coefficients of the taxes, upper bound)."""
+    """Return the linear constraints on the taxes that make misreporting a type unprofitable. There is one per
+    misreport, given as (coefficients of the taxes, upper bound).
+    """
     return tuple(_rows(setting, beliefs.prior, agents))
 
 
@@ -88,7 +92,8 @@ def _rows(setting: SharingProblem, prior: Sequence[float], agents: int) -> Itera
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | None = None) -> Table:
-    """Return the tax table with the largest incentive slack, which is negative if no truthful table exists.
+    """Return the tax table that maximises the smallest loss from misreporting a type. That loss is negative
+    if no taxes make truthful reporting optimal.
 
     Args:
         most: the limit on |tax|; None uses ``largest``.
@@ -103,14 +108,17 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | 
     program.rows = list(rows(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
     taxes = program.smallest(largest(setting) if setting.scaled else None)
-    for at in range(0, numbers, agents):  # refund the solver's residual imbalance equally
+    # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
+    for at in range(0, numbers, agents):
         over = math.fsum(taxes[at : at + agents]) / agents
         taxes[at : at + agents] = [t - over for t in taxes[at : at + agents]]
     return tuple(taxes)
 
 
 def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
-    """Return the smallest slack of the incentive constraints. It is negative if a misreport is profitable."""
+    """Return the smallest loss from misreporting a type under the taxes in ``table``. It is negative if a
+    misreport is profitable.
+    """
     return min(
         bound - math.fsum(p * table[at] for at, p in row.items())
         for row, bound in rows(setting, beliefs, agents)

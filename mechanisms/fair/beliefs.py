@@ -19,7 +19,7 @@ Counts = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True)
 class Beliefs:
-    """The common prior.
+    """The probability distribution of the agents' types, which all agents know (the common prior).
 
     Attributes:
         weather: the probability of each common state; ``(1.0,)`` if there is no hidden state.
@@ -65,7 +65,9 @@ def drawn(prior: tuple[float, ...], agents: int) -> Mapping[Counts, float]:
 
 @functools.lru_cache(maxsize=64)
 def others(beliefs: Beliefs, agents: int, kind: int) -> Mapping[Counts, float]:
-    """Return the distribution of the other agents' type counts, conditional on an agent's own type."""
+    """Return the probability distribution of how many other agents have each type, as seen by an agent whose
+    own type is ``kind``.
+    """
     seen = [w * prior[kind] for w, prior in zip(beliefs.weather, beliefs.priors, strict=True)]
     every = [drawn(prior, agents - 1) for prior in beliefs.priors]
     total = math.fsum(seen)
@@ -73,6 +75,6 @@ def others(beliefs: Beliefs, agents: int, kind: int) -> Mapping[Counts, float]:
 
 
 def everybody(beliefs: Beliefs, agents: int) -> Mapping[Counts, float]:
-    """Return the distribution of the type counts of all agents."""
+    """Return the probability distribution of how many agents have each type."""
     every = [drawn(prior, agents) for prior in beliefs.priors]
     return {n: math.fsum(w * one[n] for w, one in zip(beliefs.weather, every, strict=True)) for n in every[0]}

@@ -1,4 +1,4 @@
-"""Solve systems of difference constraints with the largest common slack."""
+"""Solve inequalities of the form z_k - z_j <= bound, with the largest margin that all of them allow."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ def room(bounds: Sequence[Sequence[float]]) -> float:
 
 
 def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
-    """Return a solution z with slack ``less`` in every bound, from shortest paths. Its maximum is 0."""
+    """Return z with z_k - z_j <= bounds[k][j] - less for all k != j. It is found by shortest paths and
+    shifted so that its largest entry is 0.
+    """
     n = len(bounds)
     z = [0.0] * n
     for _ in range(n):
@@ -32,7 +34,7 @@ def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
 
 
 def slack(bounds: Sequence[Sequence[float]], paid: Sequence[float]) -> float:
-    """Return the smallest slack that ``paid`` leaves in any bound."""
+    """Return the smallest margin by which paid[k] - paid[j] stays below bounds[k][j], over all k != j."""
     n = len(bounds)
     return min(
         (bounds[k][j] - (paid[k] - paid[j]) for k in range(n) for j in range(n) if j != k), default=math.inf

@@ -1,4 +1,4 @@
-"""The deviation model of fair sharing."""
+"""Define how an agent can misreport its type in fair sharing, and compute its payoff from doing so."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 
 class FairSharingDeviations(DeviationModel):
-    """Misreports of a type. The other reports stay fixed, since all agents report simultaneously.
+    """A deviation model in which one agent misreports its type. The other agents cannot react, because all
+    agents report their types simultaneously.
 
     Args:
         life: the deviator's protocol, as ``module:function`` taking (part, resume, strategy).
@@ -31,7 +32,9 @@ class FairSharingDeviations(DeviationModel):
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each agent's payoff as a function of its strategy, with the other reports fixed."""
+        """Return each agent's payoff as a function of its strategy, if the others keep their
+        reported types.
+        """
         from vicinal.mechanisms.fair.judge import payoff
 
         return {i: payoff(game, results, i) for i in agents}

@@ -13,15 +13,16 @@ from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.valuations import slope, value
 
 LOW, HIGH = 0, 1
-# The relative rounding error allowed in an incentive constraint.
+# The relative rounding error allowed when checking that no type gains by misreporting.
 ROUNDING = 1e-12
-# The number of eps values scanned to bracket the point at which truthful taxes stop existing.
+# The number of values of the fairness parameter eps that `largest_eps` scans before it bisects. The scan
+# finds the first value at which no taxes make truthful reporting optimal.
 STEPS = 64
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """An agent's two options, with the other reports fixed.
+    """What an agent gets by reporting the low or the high type, with the other agents' reports fixed.
 
     Attributes:
         amounts: the share for each report.
@@ -33,26 +34,29 @@ class Choice:
 
     @property
     def least(self) -> float:
-        """The smallest surcharge on the high report that keeps the low type truthful."""
+        """The smallest extra tax for reporting the high type that deters a low-type agent from doing so."""
         return self.worth[HIGH][LOW] - self.worth[LOW][LOW]
 
     @property
     def most(self) -> float:
-        """The largest surcharge on the high report that keeps the high type truthful."""
+        """The largest extra tax for reporting the high type that a high-type agent is willing to pay."""
         return self.worth[HIGH][HIGH] - self.worth[LOW][HIGH]
 
     @property
     def room(self) -> float:
-        """The width Delta of the range of valid surcharges. Truthful taxes exist if it is non-negative."""
+        """The width Delta of the range of extra taxes on a high report that keep both types truthful. It is
+        negative if there is no such tax.
+        """
         return self.most - self.least
 
     @property
     def truthful(self) -> bool:
-        """Whether truthful taxes exist, up to rounding error."""
+        """Whether some taxes make truthful reporting optimal for both types, up to rounding error."""
         return self.room >= -ROUNDING * max(map(abs, (*self.worth[LOW], *self.worth[HIGH])))
 
     def taxes(self, *, strict: bool = False) -> tuple[float, float]:
-        """Return the highest truthful, individually rational tax for each report.
+        """Return the taxes for reporting the low and the high type. They are the highest at which neither
+        type gains by misreporting or loses by taking part.
 
         Args:
             strict: whether to use the middle of the surcharge range, so that both types lose by misreporting.
@@ -71,7 +75,8 @@ class Choice:
 
 
 def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
-    """Return an agent's options when ``high`` of the other agents report the high type.
+    """Return an agent's share and its value for each type that the agent could report, when ``high`` of the
+    other agents report the high type.
 
     Raises:
         ValueError: unless there are two types.
@@ -89,13 +94,15 @@ def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
 
 @functools.lru_cache(maxsize=1 << 12)
 def witness(setting: SharingProblem, agents: int) -> int | None:
-    """Return a number of other high reports for which no truthful taxes exist, or None."""
+    """Find a case in which no taxes make an agent report truthfully. Return the number of other agents that
+    report the high type in that case, or None if there is no such case.
+    """
     return next((k for k in range(agents) if not choice(setting, agents, k).truthful), None)
 
 
 @functools.lru_cache(maxsize=256)
 def largest_eps(setting: SharingProblem, agents: int) -> float | None:
-    """Return eps_max, up to which taxes can make truthful reporting dominant.
+    """Return the largest fairness parameter eps up to which taxes can make truthful reporting dominant.
 
     Return None if there is no limit. That can happen with a minimum share: for large eps all agents get the
     minimum, and reports no longer matter.
@@ -123,7 +130,9 @@ def largest_eps(setting: SharingProblem, agents: int) -> float | None:
 
 
 def _same_for_all(setting: SharingProblem, agents: int) -> float | None:
-    """Return the eps above which all agents get the minimum share regardless of reports, or None."""
+    """Return the fairness parameter eps above which every agent gets the minimum share, whatever types are
+    reported. Return None if the minimum is 0.
+    """
     least = setting.minimum
     if least == 0.0:
         return None

@@ -39,16 +39,22 @@ class Types(Environment):
     match_names = later("vicinal.mechanisms.fair._from_utilities:match_types")
 
     def why_indivisible(self, game: Game) -> str | None:
-        """Refuse a grid, whose supply has no limit."""
+        """Return why the capacity cannot be divided among the parts of a split network, or None if it can.
+        The ``grid`` valuation has no capacity to divide.
+        """
         return 'valuation = "grid" has no capacity' if game.rules["valuation"] == "grid" else None
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
-        """Return the sum of these agents' shares and the capacity, if there is one."""
+        """Return the total share of the agents in ``results`` and the good's capacity. Return an empty dict
+        for the ``grid`` valuation, which has no capacity.
+        """
         used = sum(result["allocation"][0] for result in results.values())
         return {} if game.rules["valuation"] == "grid" else {"the good": (used, game.rules["capacity"])}
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Convert ``capacities`` to the key ``capacity``, checking that there is exactly one good."""
+        """Return the environment's ``capacity`` setting from a dict of capacities by good. Raise ``Invalid``
+        unless there is exactly one good.
+        """
         if len(capacities) != 1:
             raise Invalid(
                 Problem("environment.capacity", f"got {len(capacities)} numbers", "one: there is one good")
@@ -56,7 +62,8 @@ class Types(Environment):
         return {"capacity": next(iter(capacities.values()))}
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's type (given or sampled) and the secret for its commitment.
+        """Return each agent's private input: its type (given or sampled), and the secret with which it
+        commits to a type before revealing it.
 
         Sampling uses ``numpy.random.default_rng(seed)``. With ``counts`` the types are shuffled. Otherwise
         one random number selects the common state, if any, and one per agent selects its type, in id order.

@@ -1,4 +1,5 @@
-"""Enumerate the equilibria of a small game, to show the effect of quantising the auxiliary message.
+"""Enumerate the equilibria of a two-agent game in which the extra amount that an agent may request on top of
+its share is restricted to a finite grid.
 
 Two agents with two equally likely types share one unit (``corn``). If their reports differ, the high reporter
 pays ``tax`` to the other. Each also sends a nudge (see ``nudges``) from a finite grid.
@@ -19,7 +20,8 @@ NAMES = {(0, 1): "the truth", (0, 0): "all say low", (1, 1): "all say high", (1,
 
 
 def equilibria(tax: float, most: float, steps: int, types: tuple[float, float] = (1.0, 2.0)) -> list[str]:
-    """Describe the distinct reporting patterns of the pure Bayesian equilibria.
+    """Find all pure Bayesian equilibria, and return a label for each distinct way in which the agents report
+    their types in them, such as "all say high".
 
     Args:
         tax: the payment from the high reporter to the low one.

@@ -19,7 +19,7 @@ from vicinal.mechanisms.fair.interim import gains, supply, worth
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs, Counts
 
-# The rounding error allowed in an incentive constraint, relative to the value of a share.
+# The rounding error allowed when checking that no type gains by misreporting, relative to a share's value.
 ROUNDING = 1e-11
 
 
@@ -28,7 +28,8 @@ class NotTruthful(ValueError):
 
 
 def balanced(setting: SharingProblem, beliefs: Beliefs, counts: Counts) -> tuple[float, ...]:
-    """Return budget-balanced taxes by type, with the largest possible incentive slack.
+    """Return each type's tax. The agents' taxes sum to zero, and maximise the smallest expected loss from
+    misreporting a type.
 
     Each agent pays an amount that depends on its type, and the others share it equally (Arrow; d'Aspremont
     and Gerard-Varet).
@@ -49,7 +50,9 @@ def _own(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float,
 
 
 def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return the largest incentive slack, or raise ``NotTruthful`` naming the types in conflict."""
+    """Return the largest expected loss that taxes can impose on every misreport of a type. If some misreport
+    stays profitable under any taxes, raise ``NotTruthful`` naming the types involved.
+    """
     bounds = gains(setting, beliefs, agents)
     room = cycles.room(bounds)
     if room < -ROUNDING * max(worth(setting, beliefs, agents)):
@@ -64,8 +67,8 @@ def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 @functools.lru_cache(maxsize=64)
 def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float) -> tuple[float, ...]:
-    """Return the smallest non-negative taxes for two types that cover the expected supply cost plus
-    ``margin``.
+    """Return the smallest non-negative taxes for the low and the high type that keep both truthful and, in
+    expectation, cover the supply cost plus ``margin``.
 
     They do not depend on the other agents' reports.
 
@@ -74,7 +77,8 @@ def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float)
     """
     _room(setting, beliefs, agents)
     bounds, p = gains(setting, beliefs, agents), beliefs.prior[HIGH]
-    lowest, highest = -bounds[LOW][HIGH], bounds[HIGH][LOW]  # bounds on the high tax minus the low tax
+    # Both types are truthful if the high type's tax minus the low type's lies between these bounds.
+    lowest, highest = -bounds[LOW][HIGH], bounds[HIGH][LOW]
     more = lowest if lowest > 0.0 else min(0.0, highest)
     needed = supply(setting, beliefs, agents) + margin
     if more >= 0.0:
@@ -85,7 +89,8 @@ def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float)
 
 
 def most(setting: SharingProblem, beliefs: Beliefs, counts: Counts, *, afterwards: bool) -> tuple[float, ...]:
-    """Return the highest individually rational taxes for two types.
+    """Return the highest taxes for the low and the high type at which both report truthfully and neither
+    loses by taking part.
 
     Args:
         afterwards: whether rationality must hold ex post. Otherwise it holds in expectation, and the taxes do

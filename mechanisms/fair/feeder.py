@@ -46,7 +46,8 @@ class Feeder:
 
 
 def neighbours(buses: Mapping[str, Any], lines: Iterable[tuple[Any, Any]]) -> list[tuple[str, str]]:
-    """Return the pairs of adjacent loads. A bus without loads is merged into the nearest bus with some.
+    """Return the pairs of loads that are neighbours along the power lines. A bus without loads is merged into
+    the nearest bus that has a load.
 
     Raises:
         ValueError: if not all loads are connected.
@@ -87,8 +88,8 @@ def halves(values: Iterable[float]) -> tuple[float, float, float]:
 
 
 def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
-    """Return the cost coefficient at which the efficient supply is the fraction ``part`` of the
-    full demand.
+    """Return the coefficient of the quadratic supply cost at which the welfare-maximising supply is the
+    fraction ``part`` of the demand at price 0.
     """
     wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)
@@ -101,7 +102,7 @@ def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> f
 
 
 def scenario(feeder: Feeder, part: float, eps: float) -> str:
-    """Return the text of the scenario file.
+    """Return a scenario, as TOML text, in which the loads of a power grid share its supply fairly.
 
     Args:
         part: the fraction of the demand that is efficient to supply.
@@ -152,7 +153,9 @@ minimum = {minimum}
 
 
 def _agent_ids(names: Sequence[str]) -> list[str]:
-    """Return a distinct id for every load, without the name of its subnet if that leaves them distinct."""
+    """Convert SimBench load names to distinct agent ids. Drop the subnet name at the start of each load name,
+    unless it is needed to tell the loads apart.
+    """
 
     def clean(name: str) -> str:
         return re.sub(r"[^A-Za-z0-9_-]+", "-", name).lower()[:48]
@@ -215,7 +218,7 @@ def read(code: str, time: str | None) -> Feeder:
 
 
 def main() -> None:
-    """Print the scenario."""
+    """Print a scenario for the SimBench grid named on the command line."""
     parser = argparse.ArgumentParser(description="Print a scenario built from a SimBench grid.")
     parser.add_argument("grid", help="the grid's code, such as 1-LV-rural2--0-sw")
     parser.add_argument("--at", metavar="TIME", help="the quarter hour to use (default: peak load)")

@@ -1,4 +1,4 @@
-"""Interim values: the expected value of each report to an agent that knows only its own type.
+"""Compute the expected value of reporting each type, for an agent that knows only its own type.
 
 See section 5.4 of Sinha's thesis. Taxes are Bayesian incentive compatible if every type k expects to pay at
 most ``gains[k][j]`` more for reporting k than for reporting j.
@@ -18,18 +18,22 @@ if TYPE_CHECKING:
 
 
 def joined(counts: Counts, kind: int) -> Counts:
-    """Return the counts with one more agent of this type."""
+    """Return the number of agents of each type after adding one agent of type ``kind``."""
     return (*counts[:kind], counts[kind] + 1, *counts[kind + 1 :])
 
 
 def expected(beliefs: Beliefs, agents: int, kind: int, of: Callable[[Counts], float]) -> float:
-    """Return the expectation of a function of the others' type counts, given an agent's own type."""
+    """Return the expectation of ``of(counts)`` for an agent of type ``kind``, where ``counts`` is the number
+    of other agents of each type.
+    """
     return math.fsum(p * of(n) for n, p in others(beliefs, agents, kind).items())
 
 
 @functools.lru_cache(maxsize=64)
 def gains(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[tuple[float, ...], ...]:
-    """Return, at [k][j], type k's expected gain before taxes from reporting k instead of j."""
+    """Return a matrix whose entry [k][j] is the expected gain, before taxes, of an agent of type k from
+    reporting k instead of j.
+    """
     numbers = range(len(setting.types))
 
     def more(k: int, j: int) -> Callable[[Counts], float]:
@@ -66,7 +70,8 @@ def supply(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 
 def externality(setting: SharingProblem, beliefs: Beliefs, agents: int, *, supplier: bool) -> float:
-    """Return H of condition (A2) in the thesis: the smallest expected welfare loss from a misreport.
+    """Return the smallest expected loss of total welfare when one agent misreports its type. This is H in
+    condition (A2) of Sinha's thesis.
 
     Together with condition (B), H > 0 is sufficient for truthful, budget-balanced taxes.
 

@@ -42,7 +42,8 @@ _PRESCRIBED = "prescribed-shares"
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Compare shares and taxes with those for the true types, separately in each component.
+    """Compare the agents' shares and taxes with those that their true types should give. Each connected
+    component of the network is evaluated separately.
 
     Returns:
         allocation, due: each agent's actual share, and the share prescribed for the true types.
@@ -113,7 +114,9 @@ def _compulsory(rules: Rules) -> str:
 
 
 def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
-    """Evaluate one component. ``heard`` lists its agents that reported a result."""
+    """Compute the errors, incentives and welfare in one connected component of the network. ``heard`` lists
+    the component's agents that returned a result.
+    """
     setting, counts = setting_of(game.rules), counts_of(game)
     kinds = {i: game.private[i]["kind"] for i in heard}
     due = terms_of(game.rules, counts, _table({i: results[i] for i in heard})).shares
@@ -146,7 +149,7 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
 
 
 def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float]:
-    """Yield the gain from every possible report of every agent.
+    """Yield each agent's gain from reporting each possible type instead of the one that it did report.
 
     If taxes are anonymous, agents with the same type and report are evaluated only once.
     """
@@ -164,7 +167,8 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
     """
     rules, own = game.rules, int(game.private[agent]["kind"])
     setting, others = setting_of(rules), [0] * len(rules["types"])
-    for i in game.private:  # use the true type of an agent that reported no result
+    # Count the other agents' reported types. For an agent that returned no result, use its true type.
+    for i in game.private:
         others[results[i]["kind"] if i in results else game.private[i]["kind"]] += i != agent
     table, most = _table(results), rules.get("nudge", 0.0)
 
@@ -188,7 +192,7 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
 
 
 def _table(results: Results) -> tuple[float, ...]:
-    """Return the tax table that all agents share, or () if there is none."""
+    """Return the agents' agreed table of taxes for all possible type reports, or () if they use none."""
     return next((tuple(r["table"]) for r in results.values()), ())
 
 

@@ -27,7 +27,7 @@ BUYING = "vicinal.mechanisms.fair.agent:buying"
 
 
 class FairSharingMechanism(Mechanism):
-    """Base class of the mechanisms for the environment ``types``."""
+    """Base class of the mechanisms that share one good among agents with private types."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     environments = ("types",)
@@ -50,12 +50,14 @@ class FairSharingMechanism(Mechanism):
     verify = later("vicinal.mechanisms.fair._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the keys that results of version 0.1 lack. That version judged amounts in absolute units."""
+        """Fill in the keys missing from a result saved by version 0.1. That version measured errors in shares
+        in absolute units, so their scale is 1.
+        """
         benchmark = found.get("optimal_welfare") if found.get("minimum_holds") else None
         return {"amount_scale": 1.0, "efficient": False, "benchmark_welfare": benchmark, **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the quantities to plot: the number of revealed reports, and the final shares and taxes."""
+        """Yield the quantities to plot: how many reported types each agent knows, and its share and tax."""
         yield _known({i: [float(part.size)] for part in found.components for i in part.reported})
         yield Quantity(
             "allocation",
@@ -71,7 +73,7 @@ class FairSharingMechanism(Mechanism):
         yield Quantity("tax", "taxes", "Taxes", "money", taxes)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the progress target: every agent knows all reports."""
+        """Return the goal against which progress is measured: every agent knows all reported types."""
         return _known({i: [float(len(game.private))] for i in game.private})
 
     def workloads(self) -> Mapping[str, Workload]:
@@ -95,7 +97,9 @@ def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
 
 
 class Fair(FairSharingMechanism):
-    """Fair sharing in which truthful reporting is a dominant strategy, for eps up to a computed limit."""
+    """Fair sharing in which truthful reporting is a dominant strategy. The fairness parameter eps must not
+    exceed a limit that is computed before the run.
+    """
 
     name = "fair"
     section: ClassVar[type[Section]] = sections.FairMechanism
@@ -112,7 +116,9 @@ class Fair(FairSharingMechanism):
             raise Invalid(Problem("environment.types", f"got {len(types)} types", expected))
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Check that truthful taxes exist at this eps, and compute the largest eps at which they do."""
+        """Check that taxes can make truthful reporting dominant at the requested fairness parameter eps, and
+        compute the largest eps at which they can.
+        """
         from vicinal.mechanisms.fair.precheck import dominant
 
         return dominant(game)
@@ -125,7 +131,9 @@ class Bayesian(FairSharingMechanism):
     section: ClassVar[type[Section]] = sections.BayesianMechanism
 
     def check(self, spec: Scenario) -> None:
-        """Check that the chosen taxes and nudges support the environment's types and valuation."""
+        """Check that ``mechanism.taxes`` and ``mechanism.nudge`` suit the environment's types and
+        valuation.
+        """
         environment, taxes = spec.environment, spec.mechanism.taxes
         able = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
         if taxes != "balanced" and not able:
@@ -139,7 +147,9 @@ class Bayesian(FairSharingMechanism):
             raise Invalid(Problem("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Check that the table for ``taxes = "unique"`` is not too large for this number of agents."""
+        """Reject ``taxes = "unique"`` if there are too many agents. That setting needs a table with a tax for
+        every agent and every combination of types.
+        """
         numbers = alone.size(len(spec.environment.types), len(graph))
         if spec.mechanism.taxes == "unique" and numbers > alone.MOST:
             got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
@@ -159,7 +169,7 @@ class Clarke(FairSharingMechanism):
 
 
 class PeakPrice(FairSharingMechanism):
-    """A baseline without reports: the supplier posts one price for all agents."""
+    """A baseline in which agents do not reveal their types: the supplier posts one price for all of them."""
 
     name = "peak-price"
     section: ClassVar[type[Section]] = sections.PeakPriceMechanism
@@ -175,7 +185,7 @@ class PeakPrice(FairSharingMechanism):
             raise Invalid(Problem("environment.valuation", got, expected))
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield only shares and taxes, since this mechanism has no reports."""
+        """Yield only shares and taxes for plotting, because agents report no types in this mechanism."""
         return (quantity for quantity in super().quantities(found) if quantity.name != "known")
 
     def target(self, game: Game) -> Quantity | None:

@@ -1,4 +1,5 @@
-"""The *nudge*, an auxiliary message that makes truthful reporting the unique equilibrium.
+"""The *nudge*: a small change to its share that an agent may request along with its reported type. Allowing
+it makes truthful reporting the unique equilibrium.
 
 See equation 5.16 and Theorem 5.1 of Sinha's thesis. With its type, an agent sends a number y in [-d, d]. It
 gets y in addition to its share, at the marginal value of its reported type; at y = -d or d it pays a
@@ -27,25 +28,33 @@ EXACT = 1e-9
 
 
 def held_back(setting: SharingProblem, agents: int, most: float) -> SharingProblem:
-    """Tighten the capacity and the minimum, so that every agent can change its share by up to ``most``."""
+    """Return the problem with a lower capacity and a higher minimum share. The reserve lets every agent
+    change its share by up to ``most``.
+    """
     capacity = setting.capacity if setting.form == "grid" else setting.capacity - agents * most
     return replace(setting, capacity=capacity, minimum=setting.minimum + most)
 
 
 def price(setting: SharingProblem, share: float, kind: int) -> float:
-    """Return the unit price of an extra amount: the reported type's marginal value at its share."""
+    """Return the unit price that an agent pays for an amount on top of its share. It is the marginal value of
+    the reported type ``kind`` at that share.
+    """
     return slope(setting.form, share, setting.types[kind])
 
 
 def extra(setting: SharingProblem, share: float, kind: int, nudge: float, most: float) -> float:
-    """Return the payment for the extra amount ``nudge``, which is prohibitive at the bound ``most``."""
+    """Return what an agent pays for receiving ``nudge`` on top of its share. If ``abs(nudge)`` reaches
+    ``most``, the payment is a prohibitive penalty.
+    """
     if abs(nudge) >= most:
         return 10.0 * PARABOLAS[setting.form].highest(setting.types[-1])
     return nudge * price(setting, share, kind)
 
 
 def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float) -> bool:
-    """Return whether truthful reporting is the unique equilibrium with nudges bounded by ``most``."""
+    """Return whether truthful reporting is the unique equilibrium if each agent may request a change of up to
+    ``most`` to its share.
+    """
     held = held_back(setting, agents, most)
     if held.capacity <= agents * held.minimum and setting.form != "grid":
         return False
@@ -59,7 +68,8 @@ def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: flo
 
 
 def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
-    """Return the supremum of the gain from a nudge for type ``true`` when it reports ``said``.
+    """Return the supremum of the expected gain from changing one's share by less than ``most``, for an agent
+    of type ``true`` that reports ``said``.
 
     Return infinity unless the gain increases all the way to the bound, for all reports of the others.
     """
@@ -90,9 +100,11 @@ def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, sai
 
 @functools.lru_cache(maxsize=16)
 def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return the largest nudge bound d that makes truth the unique equilibrium, or 0 if none does."""
+    """Return the largest limit on a nudge (a requested change to an agent's share) at which truthful
+    reporting is the unique equilibrium. Return 0 if no limit achieves that.
+    """
     if setting.form == "linear":
-        return 0.0  # the construction needs marginal values that vary with the amount
+        return 0.0  # nudges rule out misreports only if marginal values vary with the amount
     low, high = 0.0, setting.capacity / agents if setting.form != "grid" else setting.types[-1]
     while high - low > EXACT * high:
         middle = 0.5 * (low + high)

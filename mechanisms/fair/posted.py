@@ -1,4 +1,4 @@
-"""Peak-load pricing: a supplier that knows the prior posts one price for all households.
+"""Peak-load pricing: a supplier that knows only the distribution of types posts one price for all.
 
 This baseline from chapter 5 of Sinha's thesis needs no reports. Demand is 2 max(theta - price, 0) regardless
 of the minimum share, so a household may get nothing.
@@ -34,7 +34,7 @@ def posted_price(setting: SharingProblem, prior: tuple[float, ...], agents: int)
 
 
 def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int, price: float) -> float:
-    """Return E[price X - cost X^2], where X is the total demand."""
+    """Return the supplier's expected profit E[price X - cost X^2], where X is the total demand."""
     wanted = [setting.wanted(price, k) for k in range(len(prior))]
     mean = math.fsum(p * x for p, x in zip(prior, wanted, strict=True))
     square = math.fsum(p * x * x for p, x in zip(prior, wanted, strict=True))
@@ -43,10 +43,13 @@ def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int
 
 
 def _parabola(buyers: Sequence[tuple[float, float]], cost: float, agents: int) -> tuple[float, float]:
-    """Return the coefficients of price^2 and price in the expected profit, if only these types buy."""
+    """Return the coefficients of price^2 and price in the supplier's expected profit. ``buyers`` holds
+    (probability, theta) for each type that buys a positive amount.
+    """
     some = math.fsum(p for p, _ in buyers)
     mean = math.fsum(p * theta for p, theta in buyers)
-    # x = 2 (theta - q): E[x] = 2 (mean - some q), E[x^2] = 4 (... - 2 mean q + some q^2).
+    # At price q a buyer demands x = 2 (theta - q). Hence E[x] = 2 (mean - some q) and E[x^2] = 4 (constant -
+    # 2 mean q + some q^2).
     square = -2.0 * agents * some - 4.0 * cost * agents * (some + (agents - 1) * some * some)
     line = 2.0 * agents * mean + 8.0 * cost * agents * (mean + (agents - 1) * some * mean)
     return square, line

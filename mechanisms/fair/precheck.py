@@ -1,4 +1,4 @@
-"""Pre-run checks that truthful taxes exist for the requested fairness."""
+"""Check before a run that taxes can make truthful reporting optimal at the requested level of fairness."""
 
 from __future__ import annotations
 
@@ -26,12 +26,15 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# The most type profiles for which condition (B) is checked. The cost is quadratic in their number.
+# The most combinations of types for which `Profiles.identified` tests the prior (condition (B) of Sinha's
+# thesis). The cost is quadratic in their number.
 MOST_PROFILES = 1024
 
 
 def dominant(game: Game) -> Precheck:
-    """Refuse an eps at which no taxes make truthful reporting dominant, and report the limit."""
+    """Refuse the run if no taxes make truthful reporting dominant at its fairness parameter eps. In either
+    case, report the largest eps that works.
+    """
     setting, agents = setting_of(game.rules), len(game.private)
     limit = largest_eps(setting.at(0.0), agents)
     high = witness(setting, agents)
@@ -50,7 +53,9 @@ def dominant(game: Game) -> Precheck:
 
 
 def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
-    """Compute the incentive slack, and evaluate the sufficient conditions for budget-balanced taxes.
+    """Refuse the run unless taxes can make truthful reporting optimal in expectation, and report the smallest
+    expected loss from a misreport. If ``thorough``, also evaluate the sufficient conditions for
+    budget-balanced taxes.
 
     The conditions are not necessary, so feasibility is decided by constructing the taxes.
     """

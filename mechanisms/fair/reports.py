@@ -23,11 +23,11 @@ GRAIN = 1e6
 
 
 class BrokenSeal(AgentError):
-    """An agent broke its commitment. The message names the agent and the violation."""
+    """An agent did not reveal a valid type matching its commitment. The message names the agent and fault."""
 
 
 class Disagreement(AgentError):
-    """A neighbour computed a different outcome from the same reports."""
+    """A neighbour computed different shares or taxes from the same reported types."""
 
 
 class BadTaxes(AgentError):
@@ -36,7 +36,7 @@ class BadTaxes(AgentError):
 
 @dataclass(frozen=True, slots=True)
 class Reports:
-    """The revealed reports, which are the same at every agent.
+    """The types that all agents reported. Every agent holds the same copy.
 
     Attributes:
         kinds: agent -> the index of its reported type, by ascending id.
@@ -95,7 +95,7 @@ def reporting(
 def _recorded(
     sealing: Generator[Say, Heard, RevealedValues], facts: dict[str, float]
 ) -> Generator[Say, Heard, RevealedValues]:
-    """Run the commit-and-reveal exchange, recording the number of known reports in each round."""
+    """Run the commit-and-reveal exchange, recording in each round how many agents' types are known."""
     try:
         say = next(sealing)
         while True:
@@ -110,7 +110,8 @@ def _recorded(
 def settling(
     part: AgentConfig, computed: tuple[float, ...], record: Mapping[str, float]
 ) -> Generator[Say, Heard, None]:
-    """Compare a hash of the outcome with each neighbour. On a connected graph this proves global agreement.
+    """Compare a hash of the computed shares and taxes with each neighbour. On a connected graph, agreement
+    between all neighbours implies that all agents agree.
 
     Args:
         computed: the amounts and taxes that every agent computes.

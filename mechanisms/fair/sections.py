@@ -1,4 +1,4 @@
-"""The scenario sections of fair sharing."""
+"""Define the ``[environment]`` and ``[mechanism]`` sections of a scenario file for fair sharing."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ class TypesEnvironment(Section):
 
     @property
     def beliefs(self) -> tuple[tuple[float, ...], tuple[tuple[float, ...], ...]]:
-        """The probability of each common state, and the distribution of types in each state."""
+        """The probability of each hidden state (``weather``), and the distribution of types in each state."""
         if self.weather is not None:
             return tuple(w.likely for w in self.weather), tuple(w.prior for w in self.weather)
         return (1.0,), (self.prior or (1.0 / len(self.types),) * len(self.types),)

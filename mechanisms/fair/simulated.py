@@ -46,11 +46,15 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
     )
     left = range(1, len(graph) + 1) if len(graph) <= MEMBERS else (len(graph),)
     if any(witness(setting, agents) is not None for agents in left):
-        setting = setting.at(0.0)  # the sampled eps has no truthful taxes, at the start or after agents leave
+        # Use eps = 0, because at the sampled fairness parameter no taxes make truthful reporting dominant,
+        # either at the start or after some agents leave.
+        setting = setting.at(0.0)
     own: Rules = {}
     if name == "fair":
         own = {"eps": setting.eps, "taxes": rng.choice(("highest", "strict"))}
-    elif name == "fair-bayesian":  # correlated types need SciPy, so a bundled scenario covers them
+    # Sample only independent types. Correlated types need SciPy, and an example scenario in the package
+    # covers them.
+    elif name == "fair-bayesian":
         own = {"eps": setting.eps, "taxes": rng.choice(("balanced", "least")), "margin": 0.0, "nudge": 0.0}
     rules: Rules = {
         "mechanism": name,

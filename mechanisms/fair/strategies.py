@@ -58,7 +58,8 @@ def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
 
 
 def nudged(strategy: Any, kind: int, said: int, most: float) -> float:
-    """Return the extra amount that an agent of type ``kind`` requests after reporting ``said``.
+    """Return the amount that an agent requests on top of its share, if its true type is ``kind`` and it
+    reports ``said``.
 
     Args:
         most: the bound on the amount; 0 if nudges are disabled.

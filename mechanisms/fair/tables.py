@@ -1,4 +1,5 @@
-"""Tax tables for correlated types. One agent computes the table, and the others verify it.
+"""Compute a table of taxes for all possible type reports when the agents' types are correlated. One agent
+computes the table, and the others verify it.
 
 Agents are symmetric ex ante, so taxes by type counts are as good as taxes by identity. Solvers differ in
 rounding and in their choice among optimal tables, whereas verification needs only sums.
@@ -18,15 +19,16 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 Table = tuple[float, ...]
-# The largest budget imbalance allowed, relative to the limit on taxes.
+# The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCED = 1e-9
-# The solver's accuracy and the cap on incentive slack, both relative to the largest value of a share.
+# SOLVED is the solver's accuracy. ENOUGH is the expected loss from a misreport at which the solver stops
+# raising that loss. Both are relative to the largest value of a share.
 SOLVED, ENOUGH = 1e-6, 0.1
 
 
 @functools.lru_cache(maxsize=16)
 def places(types: int, agents: int) -> Mapping[tuple[Counts, int], int]:
-    """Return the table index for each pair (type counts, a type that occurs in them)."""
+    """Map each pair (number of agents of each type, one agent's type) to its index in the flat tax table."""
     every = [(n, k) for n in drawn((1.0,) * types, agents) for k in range(types) if n[k]]
     return {key: at for at, key in enumerate(every)}
 
@@ -38,19 +40,22 @@ def size(types: int, agents: int) -> int:
 
 @functools.lru_cache(maxsize=16)
 def largest(setting: SharingProblem, agents: int) -> float:
-    """Return the limit on taxes: the largest possible value of a share."""
+    """Return the largest absolute tax allowed, which is the highest value that any share can have."""
     types = len(setting.types)
     return max(setting.value(allocate(setting, n)[k], k) for n, k in places(types, agents))
 
 
 def limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
-    """Return the solver's limits on |tax| and on the slack, with a margin for its inaccuracy."""
+    """Return the linear program's upper limits on the absolute tax and on the loss that it seeks to impose on
+    a misreport. The tax limit is lowered slightly to allow for the solver's inaccuracy.
+    """
     most = largest(setting, agents)
     return most * (1.0 - SOLVED), ENOUGH * most
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
-    """Return the smallest balanced taxes that maximise the incentive slack, up to the cap ``ENOUGH``.
+    """Return taxes that sum to zero and maximise the smallest expected loss from misreporting a type, up to
+    the cap ``ENOUGH``. Among such taxes, choose the smallest in magnitude.
 
     Without the cap, the taxes would be maximal bets on the other agents' reports.
 
@@ -72,7 +77,8 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
     every = sorted({n for n, _ in at})
     program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
     taxes = program.smallest(largest(setting, agents) if setting.scaled else None)
-    for n in every:  # refund the solver's residual imbalance equally
+    # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
+    for n in every:
         over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents
         for k, m in enumerate(n):
             if m:

@@ -27,7 +27,7 @@ Counts = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True)
 class SharingRule:
-    """The outcome for one set of reports.
+    """The share and the tax of each type, for one combination of reported types.
 
     Attributes:
         shares, taxes: the values for an agent of each type. A type that no agent reported has tax 0.
@@ -113,11 +113,14 @@ def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Sha
 
 
 def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> tuple[float, ...]:
-    """Return the Bayesian mechanism's tax for each type, or raise ``NotTruthful`` if none exist."""
+    """Return each type's tax in the Bayesian mechanism. Raise ``NotTruthful`` if no taxes make truthful
+    reporting optimal in expectation.
+    """
     beliefs, agents = beliefs_of(rules), sum(counts)
     setting = shared_setting(rules, agents)
     if rules["taxes"] == "unique":
-        return (0.0,) * len(counts)  # these taxes depend on identities, so callers look them up in the table
+        # These taxes differ between agents of one type, so callers look them up in the tax table instead.
+        return (0.0,) * len(counts)
     if not beliefs.independent:
         return tables.taxes_of(table, counts)
     if rules["taxes"] == "balanced":
@@ -154,5 +157,7 @@ RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
 
 
 def terms_of(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
-    """Return the outcome of the mechanism named in the rules. ``table`` is passed to ``bayesian``."""
+    """Return each type's share and tax under the mechanism named in the rules. ``table`` holds precomputed
+    taxes, which only the Bayesian mechanism uses.
+    """
     return bayesian(rules, counts, table) if table else RULES[rules["mechanism"]](rules, counts)

@@ -21,7 +21,8 @@ FORMS = ("grid", "linear", "corn")
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """A valuation that is quadratic up to its maximum: v = highest - bend u^2, with u = v'(x).
+    """A valuation v(x) that is quadratic in the amount x until it reaches its maximum. It is written in terms
+    of its slope u = v'(x), as v = highest - bend * u^2.
 
     Attributes:
         highest: theta -> the maximum of v.
@@ -41,8 +42,8 @@ class Form:
         return self.highest(theta) - self.bend(theta) * u * u
 
     def demand(self, price: float, theta: float, eps: float, least: float) -> float:
-        """Return the smallest x >= ``least`` whose marginal objective (1 - 2 eps v(x)) v'(x) is at most the
-        price.
+        """Return the fair share of type ``theta`` at a price. It is the smallest amount x >= ``least`` at
+        which the derivative of v(x) - eps v(x)^2 is at most the price.
 
         In the slope u the equation is a cubic, convex and increasing above its largest root. Newton's method
         therefore converges monotonically from the right, and stops when rounding prevents progress.

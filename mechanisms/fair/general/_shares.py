@@ -12,7 +12,9 @@ _HALVINGS = 48
 
 
 def find_demand(marginal: Callable[[float], float], price: float, low: float, high: float) -> float:
-    """Return the smallest amount in [low, high] whose marginal objective is at most the price."""
+    """Return an agent's demand: the smallest x in [low, high] with ``marginal(x) <= price``, else
+    ``high``.
+    """
     if marginal(low) <= price:
         return low
     for _ in range(_HALVINGS):
@@ -24,7 +26,9 @@ def find_demand(marginal: Callable[[float], float], price: float, low: float, hi
 def clear(
     demands: Sequence[Callable[[float], float]], dearest: float, cost: float, capacity: float
 ) -> list[float]:
-    """Return the demands at the price that equates them with supply. Tied agents share what remains."""
+    """Return each agent's demand at the price at which total demand equals supply. If demands jump at that
+    price, divide the remaining supply in proportion to the jumps.
+    """
 
     def supply(price: float) -> float:
         return min(capacity, 0.5 * price / cost) if cost else capacity

@@ -1,4 +1,4 @@
-"""Truthful taxes over all type profiles.
+"""Compute taxes that make truthful reporting optimal, for every combination of the agents' types.
 
 Arrays have one axis per agent, indexed by its report. ``worth[i]`` has a further first axis for agent i's
 true type, and ``beliefs[i]`` is its prior over the profiles.
@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 
 def solve_dominant(worth: Sequence[Vector]) -> Vector:
-    """Return the highest individually rational, truthful taxes if any exist, by Bellman-Ford."""
+    """Return the highest taxes at which truthful reporting is dominant and no agent loses by taking part. The
+    method is Bellman-Ford. If no such taxes exist, the result leaves a profitable misreport.
+    """
     taxes = []
     for i, own in enumerate(worth):
         values = np.moveaxis(own, i + 1, 1)
@@ -33,7 +35,9 @@ def solve_dominant(worth: Sequence[Vector]) -> Vector:
 
 
 def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: float) -> Vector:
-    """Return the smallest balanced taxes that maximise the expected loss from a misreport, up to a cap."""
+    """Return taxes that sum to zero and maximise the smallest expected loss from misreporting a type, up to
+    ``ENOUGH * scale``. Among such taxes, choose the smallest in magnitude.
+    """
     index = np.arange(len(worth) * beliefs[0].size).reshape(len(worth), *beliefs[0].shape)
     program = TaxProgram(index.size, None, ENOUGH * scale)
     for i, own in enumerate(worth):
@@ -54,7 +58,9 @@ def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: fl
 def find_best_lie(
     worth: Sequence[Vector], taxes: Vector, beliefs: Sequence[Vector]
 ) -> tuple[float, int, int, int]:
-    """Return (gain, agent, true type, report) of the best report: in expectation if there are beliefs."""
+    """Return (gain, agent, true type, reported type) for the most profitable report of any agent. The gain is
+    the expectation over the others' types if ``beliefs`` is given, and otherwise the maximum.
+    """
     lies = []
     for i, own in enumerate(worth):
         for true, said in itertools.product(range(len(own)), repeat=2):

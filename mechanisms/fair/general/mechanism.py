@@ -1,4 +1,4 @@
-"""The protocol and the checks of fair sharing among unequal agents."""
+"""The protocol and the checks of fair sharing among agents with different type sets, priors or minimums."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ _MEANINGS = {
 
 @dataclass(frozen=True)
 class _SharingTable:
-    """Shares and taxes by agent and profile, the largest value, and the best misreport with its gain."""
+    """Each agent's share and tax for every combination of reported types. ``scale`` is the largest value of
+    any share. ``lie`` describes the most profitable misreport, and ``gain`` is its relative gain.
+    """
 
     shares: Vector
     taxes: Vector
@@ -55,7 +57,9 @@ class _SharingTable:
 
 
 class _TypeMisreports(_Misreports):
-    """Misreports of a type. Bayesian payoffs are expectations over the other agents' types."""
+    """A deviation model in which one agent misreports its type. With Bayesian incentives, its payoff is the
+    expectation over the other agents' types.
+    """
 
     @staticmethod
     def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:
@@ -78,7 +82,8 @@ class _TypeMisreports(_Misreports):
 
 
 class FairSharing(SealedMechanism[float]):
-    """Fair sharing among unequal agents. Override ``value`` and ``slope`` for your own valuations.
+    """Fair sharing among agents that each have their own possible types, prior and minimum share. Override
+    ``value`` and ``slope`` for your own valuations.
 
     Attributes:
         types, priors, minimums: by agent, its possible types, their probabilities and its smallest share.
@@ -110,7 +115,9 @@ class FairSharing(SealedMechanism[float]):
         return valuations.slope(self.valuation, x, theta)
 
     def belief(self, agent: str, profile: Mapping[str, float]) -> float:
-        """Return the positive weight of a type profile in this agent's prior; by default from ``priors``."""
+        """Return how likely ``agent`` considers this combination of all agents' types, as a positive weight.
+        The default is the product of the probabilities in ``priors``.
+        """
         priors = self.priors or {}
         return math.prod(priors[i][self.types[i].index(x)] for i, x in profile.items() if i in priors)
 
@@ -160,7 +167,9 @@ class FairSharing(SealedMechanism[float]):
         return max(1.0 - 2.0 * self.eps * self.value(x, theta), 0.0) * self.slope(x, theta)
 
     def _probe(self, agent: str, theta: float, most: float) -> None:
-        """Require that sampled secants lie between the slopes at their ends, as for any concave function."""
+        """Raise ValueError unless ``value`` appears concave with the derivative ``slope``. On each sampled
+        interval, the secant's slope must lie between the slopes at the two ends.
+        """
         for a, b in itertools.pairwise(np.linspace(self._minimum(agent), most, 65).tolist()):
             first, last = self.value(a, theta), self.value(b, theta)
             low, high = ((b - a) * self.slope(x, theta) for x in (b, a))
@@ -202,7 +211,9 @@ class FairSharing(SealedMechanism[float]):
         return _SharingTable(shares.reshape(taxes.shape), taxes, scale, relative(gain, scale), lie)
 
     def protocol(self, agent: str, private: float, routes: Routes) -> Generator[Say, Heard, Allocation]:
-        """Report the own type nearest to the input, and look up the share and the tax."""
+        """Run one agent. It reports whichever of its possible types is nearest to ``private``, then looks up
+        its share and tax for the types that all agents reported.
+        """
         agents = sorted(routes.agents)
         table = self._tabulate(agents)
         if table.gain > _TOLERANCE:

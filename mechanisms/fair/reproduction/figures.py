@@ -1,4 +1,4 @@
-"""Plot Figures 16 to 18 of the thesis from the saved results."""
+"""Plot Figures 16 to 18 of Sinha's thesis from the saved results."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _COLOURS = (BLUE, ORANGE, GREEN)
 
 
 def draw_all(points: Sequence[FairnessPoint], rooms: Sequence[Room], directory: Path) -> list[Path]:
-    """Plot all three figures and return their paths.
+    """Plot Figures 16 to 18 of Sinha's thesis, and return the paths of the image files.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.

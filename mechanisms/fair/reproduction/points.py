@@ -1,4 +1,4 @@
-"""Run the agents for each data point of the figures, and collect their shares and taxes."""
+"""Run the agents for each data point in chapter 5 of Sinha's thesis, and collect their shares and taxes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Rules
 
-# The households of sections 5.2.1 and 5.7 of the thesis (GRID), and the example of section 5.6 (LINEAR).
+# The parameters of two examples in Sinha's thesis: the households of sections 5.2.1 and 5.7 (GRID), and the
+# linear valuations of section 5.6 (LINEAR).
 GRID: Rules = {
     "valuation": "grid",
     "types": [5.0, 15.0],
@@ -35,7 +36,7 @@ GRID: Rules = {
 LINEAR: Rules = {**GRID, "valuation": "linear", "types": [0.75, 1.0], "cost": 0.0, "minimum": 0.0}
 HOUSEHOLDS, LIKELY = 100, 10
 SHARERS, HIGHS = 50, (9, 24, 39)
-LARGEST = {"linear": 14.25, "grid": 0.2}  # the largest eps in the figures
+LARGEST = {"linear": 14.25, "grid": 0.2}  # the largest fairness parameter eps plotted, by valuation
 BELIEFS = Beliefs((1.0,), ((0.9, 0.1),))
 
 
@@ -66,13 +67,16 @@ class FairnessPoint:
         return self.every(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
 
     def every(self, pair: tuple[float, ...]) -> list[float]:
-        """Expand a (low, high) pair to one value per agent, high types first."""
+        """Expand the values for the low and the high type to one value per agent, high-type agents first."""
         return [pair[1]] * self.high + [pair[0]] * (self.agents - self.high)
 
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """One point of Figure 17: the externality H without and with the supplier, and the incentive slack A."""
+    """One point of Figure 17 of Sinha's thesis. ``alone`` and ``with_supplier`` are the smallest expected
+    welfare loss H from a misreport, without and with the supply cost. ``room`` is the width A of the range of
+    tax differences that keep both types truthful.
+    """
 
     eps: float
     alone: float
@@ -96,7 +100,7 @@ def spaced(largest: float, steps: int) -> list[float]:
 
 
 def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> FairnessPoint:
-    """Run the agents in lockstep on a star.
+    """Run the agents in synchronous rounds on a star graph, and return each type's share and tax.
 
     Raises:
         RunFailed: if agents of one type get different shares or taxes.
@@ -121,7 +125,7 @@ def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> Fa
 
 
 def rooms(*, quick: bool) -> Iterator[Room]:
-    """Yield the points of Figure 17. They are expectations, so no run is needed."""
+    """Yield the points of Figure 17 of Sinha's thesis. They are expectations over types, so no agents run."""
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     for eps in sorted({*spaced(0.21, 14 if quick else 84), 0.025, 0.026, 0.1998}):
         at, bounds = grid.at(eps), gains(grid.at(eps), BELIEFS, HOUSEHOLDS)
@@ -139,7 +143,7 @@ def plain(points: list[FairnessPoint], rooms: list[Room]) -> dict[str, Any]:
 
 
 def read(data: dict[str, Any]) -> tuple[list[FairnessPoint], list[Room]]:
-    """Parse the output of ``plain``. Malformed data raises KeyError or TypeError."""
+    """Rebuild the figures' data points from saved JSON data. Malformed data raises KeyError or TypeError."""
     points = [
         FairnessPoint(**{**p, "shares": tuple(p["shares"]), "taxes": tuple(p["taxes"])})
         for p in data["points"]

@@ -39,7 +39,7 @@ class Chapter5:
         directory.write_json(wish.out / FILE, points.plain(found, rooms))
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Evaluate the claims and plot the figures from the saved points."""
+        """Compare the saved data points with the values published in the thesis, and plot the figures."""
         try:
             found, rooms = points.read(json.loads((where / FILE).read_text(encoding="utf-8")))
             claims = judge(found, rooms)

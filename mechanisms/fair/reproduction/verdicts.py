@@ -1,4 +1,4 @@
-"""Compare the values published in sections 5.2, 5.6 and 5.7 of the thesis with the computed ones."""
+"""Compare the values published in sections 5.2, 5.6 and 5.7 of Sinha's thesis with the computed ones."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ PAGE = "docs/errata.md"
 
 
 def judge(points: Sequence[FairnessPoint], rooms: Sequence[Room]) -> list[Claim]:
-    """Evaluate all claims, in the order of the thesis."""
+    """Compare each published result with the computed one, in the order of Sinha's thesis."""
     return [*_table_two(points), *_figure_16(points), *_figure_17(rooms), *_figure_18(points), *_taxes()]
 
 
 def printed(where: str, claim: str, published: str, ours: float, note: str = "") -> Claim:
-    """Compare with a published number, allowing one unit in its last digit."""
+    """Compare the computed value ``ours`` with a published number, allowing one unit in its last digit."""
     digits = len(published.rstrip(" %").partition(".")[2])
     unit = 10.0**-digits
     same = abs(ours - float(published.rstrip(" %"))) < unit
@@ -109,7 +109,9 @@ def _figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
 
 
 def _taxes() -> Iterator[Claim]:
-    """Yield the claims about Figures 19 and 20, of which only the VCG baseline can be reproduced."""
+    """Compare the standard deviations of taxes with those in Figures 19 and 20 of Sinha's thesis. Only the
+    value for VCG taxes can be reproduced.
+    """
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     spread = math.fsum(
         p * deviation([t[1]] * n[1] + [t[0]] * n[0])
