@@ -35,7 +35,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def virtual_network() -> Callable[..., Network]:
-    """Return the factory ``virtual_network(edges, protocol, seed=0, faults=None, ...)``.
+    """Return a factory for simulated networks in which agents run a protocol. Call it as
+    ``virtual_network(edges, protocol, seed=0, faults=None, ...)``.
 
     The factory creates a ``vicinal.runner.testing.Network``, which needs no cleanup. It takes the keyword
     arguments of that class and of ``vicinal.runner.testing.parts_of``.
@@ -92,7 +93,8 @@ def embedded_broker() -> Callable[..., EmbeddedBroker]:
 
 @pytest.fixture
 def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
-    """Return the coroutine function ``process_network(edges, protocol, rules=..., private=..., ...)``.
+    """Return a coroutine function that runs a protocol in real processes over an MQTT broker. Call it as
+    ``await process_network(edges, protocol, rules=..., private=..., ...)``.
 
     It takes the keyword arguments of ``parts_of`` and ``run_in_processes`` in ``vicinal.runner.testing``.
     After all processes have exited, it returns node -> final report, with the protocol's return value under

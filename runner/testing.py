@@ -44,14 +44,16 @@ if TYPE_CHECKING:
     from vicinal.topologies.faults import AnyEvent
 
 RUN = "test"
-# Default seconds between two ticks in asynchronous mode.
+# The default number of seconds between two steps (ticks) of an agent in asynchronous mode.
 TICK = 0.05
 Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
 
 
 def _read_graph(source: Any, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
-    """Return any graph that ``vicinal.run`` takes as a directed graph, and the agent id of each node."""
+    """Convert a networkx graph, a dict of neighbours or a list of edges to a directed graph. Return that
+    graph and the agent id of each node.
+    """
     try:
         if directed and not isinstance(source, nx.Graph):
             source = nx.DiGraph(source)
@@ -132,9 +134,11 @@ class Delivery:
 _topic = lru_cache(maxsize=4096)(topics.Topic.parse)
 
 
-@lru_cache(maxsize=128)  # a broadcast delivers the same payload to several agents
+@lru_cache(maxsize=128)  # cached because a broadcast delivers the same payload to several agents
 def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
-    """Return (round, kind) for each message in a payload, or (-1, error kind) if it is malformed."""
+    """Decode an MQTT payload, and return the round number and kind of each message in it. A malformed payload
+    gives the single pair (-1, kind of decoding error).
+    """
     try:
         return tuple((message.round, message.kind) for message in codec.decode_all(payload)[0])
     except codec.Malformed as error:
@@ -155,7 +159,7 @@ class Trace:
     _newest: dict[AgentId, int] = field(default_factory=dict)
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
-        """Record the delivery of a payload."""
+        """Append a ``Delivery`` for each message in a payload that the agent ``dst`` received."""
         where = _topic(topic)
         for round_, kind in ((-1, "status"),) if where.channel == topics.STATUS else _heads(payload):
             self.deliveries.append(Delivery(now, where.src, dst, round_, kind))
@@ -179,7 +183,8 @@ class Trace:
             assert d.src in (*part.hears, *part.heard_by, d.dst), f"{d} crossed a non-edge"
 
     def assert_kinds(self, *expected: str) -> None:
-        """Assert that exactly these message kinds were used, in this order.
+        """Assert that the agents exchanged exactly these kinds of protocol message, and that the kinds first
+        appeared in this order.
 
         Raises:
             AssertionError: with the order that was seen.
@@ -192,7 +197,8 @@ class Trace:
 
 
 class Network:
-    """Agents that run a protocol over a seeded virtual network.
+    """A simulated network of agents that run a protocol in virtual time. A seed determines all delays and
+    faults.
 
     Args:
         parts: the agents' configurations, from ``parts_of``.
@@ -245,12 +251,12 @@ class Network:
 
     @property
     def now(self) -> float:
-        """Virtual seconds since the start."""
+        """The simulated time in seconds since the network started."""
         return self.world.network.now
 
     @property
     def agents(self) -> dict[AgentId, Agent]:
-        """The drivers of the running agents, by agent id."""
+        """The ``Agent`` object of each running agent, by agent id."""
         return self.world.agents
 
     @property
@@ -308,7 +314,7 @@ class Network:
         self.world.pause(self._find_id(agent), seconds)
 
     def _find_id(self, agent: Hashable) -> AgentId:
-        """Return the id of an agent that is given by its node or by its id."""
+        """Return an agent's id, given either its node in the user's graph or the id itself."""
         if agent in self.ids:
             return self.ids[agent]
         if agent not in self.parts:
@@ -316,7 +322,9 @@ class Network:
         return str(agent)
 
     def lockstep(self) -> lockstep.LockstepResult:
-        """Run the same agents in lockstep, and return the reference results by node."""
+        """Run the same protocol in lockstep, stepping all agents in turn without a network or faults. Return
+        the outcome, with results keyed by graph node, for comparison with the networked run.
+        """
         ended = lockstep.run(
             {name: self.protocol(part, None) for name, part in self.parts.items()},
             {name: part.hears for name, part in self.parts.items()},
@@ -324,7 +332,8 @@ class Network:
         return replace(ended, results={self._nodes[name]: result for name, result in ended.results.items()})
 
     def assert_equals_lockstep(self) -> None:
-        """Assert that every agent returned the same result in the same round as in lockstep.
+        """Assert that every agent returned the same result, in the same round, as in a fault-free run without
+        a network (see ``lockstep``).
 
         Raises:
             AssertionError: naming the first agent that differs.
@@ -340,7 +349,8 @@ def _equal(first: Any, second: Any) -> bool:
     """Compare two results exactly, including results that contain arrays."""
     try:
         return bool(first == second)
-    except ValueError:  # a comparison of arrays has no single truth value
+    # Comparing arrays gives no single truth value, so compare the results as JSON instead.
+    except ValueError:
         one, other = (json.dumps(plain(x), default=lambda array: array.tolist()) for x in (first, second))
         return one == other
 
@@ -373,7 +383,8 @@ async def run_in_processes(
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
     topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
-    # The scenario supplies only broker and recovery settings; the agents are configured by ``parts``.
+    # The launcher needs a scenario, so load a placeholder. It supplies only the broker and recovery settings;
+    # the agents' configurations come from ``parts``.
     loaded = load_scenario("ring-12", [f"topology={topology}", "record.every=0", *overrides])
     with tempfile.TemporaryDirectory() as directory:
         settings = Settings(

@@ -10,7 +10,9 @@ from multiprocessing.connection import wait
 
 
 def begin() -> None:
-    """Ignore Ctrl-C, which the parent process handles, and exit when the parent exits."""
+    """Set up a pool worker to ignore Ctrl-C, which the parent process handles, and to exit with its
+    parent.
+    """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     threading.Thread(target=_end_with_parent, daemon=True).start()
 

@@ -1,4 +1,4 @@
-"""Test the exit codes and JSON output of ``vicinal check``, and its errors for damaged directories."""
+"""Test the exit codes and JSON output of ``vicinal check``, and its errors for damaged run directories."""
 
 from __future__ import annotations
 
@@ -179,7 +179,7 @@ def test_what_is_no_directory_is_the_users_mistake(tmp_path, capsys):
     assert "no such run directory" in capsys.readouterr().err
 
 
-# -- Other execution modes and settings --
+# -- Tests that check runs made in other execution modes or with other settings --
 
 
 def test_a_run_in_free_mode_passes_but_for_what_needs_rounds(tmp_path):
@@ -242,7 +242,7 @@ def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path,
     )
     out = tmp_path / "run"
     run(tmp_path / "mine.toml", virtual=True, plot=False, out=out)
-    # Forget the user's module, since `vicinal check` normally runs in a fresh process.
+    # Unload the custom utility's module, since `vicinal check` normally runs in a fresh process.
     monkeypatch.setattr(sys, "path", [folder for folder in sys.path if folder != str(tmp_path)])
     monkeypatch.delitem(sys.modules, "bent")
     line = judge(out).lines[0]

@@ -14,7 +14,8 @@ from vicinal.topologies import load_scenario
     ("departures", "stranded"),
     [
         ({"a01": 0.1, "a03": 0.1}, ["a02"]),
-        ({"a01": 0.1, "a03": 0.1, "a07": 0.1}, ["a02"]),  # two other components finish
+        # Agent a02 is isolated, and the rest of the ring splits into two groups that both finish.
+        ({"a01": 0.1, "a03": 0.1, "a07": 0.1}, ["a02"]),
         ({"a01": 0.1}, []),
     ],
 )
@@ -32,7 +33,9 @@ def test_an_isolated_agent_fails_both_run_and_check(tmp_path, departures, strand
 
 
 def test_a_result_that_other_participants_discarded_counts_as_missing():
-    """On the path a-b-c-d, b left without a report. c and d restarted, and a kept the old result."""
+    """Test that an outdated result counts as missing. On the path graph a-b-c-d, agent b left without a final
+    report. Agents c and d restarted the computation, but agent a kept the result computed for all four.
+    """
     path = 'topology={nodes=["a","b","c","d"], edges=[["a","b"],["b","c"],["c","d"]]}'
 
     def report(epoch, agents, neighbour, **absent):

@@ -1,4 +1,6 @@
-"""Test the independent convex program for the optimum, and its error bounds."""
+"""Test the convex program with which ``vicinal check`` independently computes the optimal allocation, and the
+bounds on an allocation's distance from that optimum.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +102,7 @@ def test_the_bound_on_the_distance_to_the_optimum_is_one(seed, size):
     ids=lambda spec: f"{spec['family']}-{spec.get('alpha', '')}",
 )
 def test_a_link_is_shared_where_slopes_are_equal(spec):
-    """When two agents share a link optimally, their marginal values per unit of capacity are equal."""
+    """Test that two agents who share a link optimally have equal marginal values per unit of capacity."""
     other = {"family": "log", "w": 2.0, "s": 1.0}
     link = LinkConstraint("l", 3.0, {"a": 1.0, "b": 2.0})
     sides = {

@@ -1,4 +1,6 @@
-"""Test that ``--probe`` passes if the broker enforces the graph and fails on excess permissions."""
+"""Test that ``vicinal check --probe`` passes if the broker lets only neighbours communicate, and fails if an
+agent has excess permissions.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,9 @@ def users(loaded):
 
 
 async def probed(loaded, agents, leak=None):
-    """Probe a broker with the graph's permissions. ``leak`` optionally modifies the grant of agent a00."""
+    """Start a broker with permissions derived from the graph, probe it, and return the verdict. The optional
+    function ``leak`` gives agent a00 excess permissions.
+    """
     witness = access.recorder_grant(RUN)
     grants = [leak(user.grant) if leak and i == "a00" else user.grant for i, user in agents.items()]
     async with EmbeddedBroker([*grants, witness]) as broker:
@@ -56,8 +60,8 @@ LEAKS = {
 async def test_whatever_a_broker_lets_by_is_named(ring, leak):
     more, complaint = LEAKS[leak]
     if leak == "reads what is private":
-        # The probe sends direct messages only to an agent's first neighbour. For a01 that is a00 itself, so
-        # leak the messages from a03 to a02 instead.
+        # The probe sends an agent's direct messages only to its alphabetically first neighbour. For a01 that
+        # is a00, which may read them anyway. So let a00 read the messages from a03 to a02 instead.
         more = {"subscribe": (topics.to(RUN, "a03", "a02"),)}
 
     def leaky(grant):

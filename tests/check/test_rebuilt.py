@@ -1,4 +1,6 @@
-"""Test the central reconstruction of each agent's contract, and the search for profitable deviations."""
+"""Test that each agent's allocation and tax rule (its contract) can be rebuilt centrally from a scenario.
+Also test the numerical search for profitable deviations.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,9 @@ def test_the_nash_message_is_everybodys_best_response_and_gives_the_optimum(case
 
 
 def test_the_search_alone_comes_near_to_the_best_response(case):
-    """Start the search from a message with a wrong demand, without the closed-form best response."""
+    """Test that the numerical search, started from a message with a wrong demand, nearly reaches the best
+    payoff without using the closed-form best response.
+    """
     rebuilt, nash, _ = case
     agent = sorted(nash)[1]
     contract, view = rebuilt.contracts[agent], rebuilt.view(agent, nash)

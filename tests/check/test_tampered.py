@@ -78,13 +78,15 @@ def test_what_the_run_says_of_itself_is_not_believed(main_job):
 
 
 def softest(evidence):
-    """Return the two agents whose utilities have the least curvature."""
+    """Return the two agents whose utility functions have the least curvature."""
     curved = {i: build(u).curvature[1].max() for i, u in evidence.loaded.utilities.items()}
     return sorted(curved, key=curved.__getitem__)[:2]
 
 
 def test_a_trade_at_the_market_price_fails_efficiency(main_job):
-    """A small trade keeps the total allocation and changes payoffs only to second order."""
+    """Test that the efficiency check detects a small forged trade between two agents. The trade keeps the
+    total allocation and changes payoffs only to second order, so the feasibility and deviation checks pass.
+    """
     one, other = softest(gather(main_job))
 
     def trade(accounts):
@@ -99,7 +101,9 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
     def repeat_wrongly(accounts):
-        # No shortest path uses a leaf's proxy, so the error affects only its own tax, quadratically.
+        # Falsify a proxy (a relayed copy of another agent's demand) in the message of a30, a leaf of the
+        # tree. No shortest path uses a leaf's proxies, so the error affects only a30's own tax,
+        # quadratically.
         accounts["a30"]["result"]["message"][1][0] += 2e-5
 
     tampering.accounts(main_job, repeat_wrongly)
@@ -208,7 +212,7 @@ def test_feature_amounts_that_differ_fail_feasibility_of_a_public_good_alone(rec
     assert failed(forged) == (FEASIBILITY,)
 
 
-# -- networks ------------------------------------------------------------------------------------------
+# -- Tampering with runs of network mechanisms --
 
 
 @pytest.fixture
@@ -266,7 +270,7 @@ def test_a_flow_that_pays_for_another_fails_individual_rationality_alone(corn):
     assert failed(corn) == (RATIONALITY,)
 
 
-# -- consensus -----------------------------------------------------------------------------------------
+# -- Tampering with consensus runs --
 
 
 def test_consensus_is_held_against_the_truth_in_the_last_bit(recorded, tmp_path):

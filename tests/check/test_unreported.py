@@ -1,4 +1,4 @@
-"""``vicinal check`` when an agent died after its last message and left no report."""
+"""Test ``vicinal check`` on runs in which an agent died after its last message and left no final report."""
 
 import json
 
@@ -9,7 +9,9 @@ from vicinal.runner.commands.check.judging import judge
 
 
 def run_and_lose_reports(out, scenario, lost, **altered):
-    """Run a scenario, delete the reports of some agents, and alter the first remaining result."""
+    """Run a scenario, delete the final reports of the agents in ``lost``, and return the results of checking
+    the run. ``altered`` overwrites result fields in the first report that remains in the file.
+    """
     vicinal.run(scenario, overrides=["recovery.on_down=continue"], lockstep=True, plot=False, out=out)
     path = out / "accounts.jsonl"
     reports = [r for r in map(json.loads, path.read_text().splitlines()) if r["agent"] not in lost]

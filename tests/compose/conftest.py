@@ -23,12 +23,13 @@ TREE = DEMOS / "tree-7" / "scenario.toml"
 
 @pytest.fixture
 def compose(tmp_path: Path) -> Callable[..., Project]:
-    """Return a function that writes a project in ``tmp_path``, by default for the tree-7 demo."""
+    """Return a function that writes a Compose project in ``tmp_path``, by default for the tree-7 demo."""
 
     def written(
         *overrides: str, out: str = "project", scenario: Path | None = None, **wishes: object
     ) -> Project:
-        # The demo enables restarts. Disable them so that tests can cover both settings.
+        # The demo scenario restarts killed agents. Turn that off by default, so that tests can cover projects
+        # with and without restarts.
         loaded = (
             load_scenario(TREE, ("recovery.restart=false", *overrides))
             if scenario is None
@@ -41,7 +42,9 @@ def compose(tmp_path: Path) -> Callable[..., Project]:
 
 @pytest.fixture(scope="package")
 def mosquitto() -> None:
-    """Skip the test unless Mosquitto and mosquitto_sub, which its health check uses, are installed."""
+    """Skip the test unless the Mosquitto broker is installed, along with mosquitto_sub for its
+    health check.
+    """
     try:
         find_server("mosquitto")
     except BrokerError as error:
@@ -52,7 +55,8 @@ def mosquitto() -> None:
 
 @pytest.fixture(scope="package")
 def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
-    """Yield the tree-7 demo after the recorder has exited, with the broker and agents still running.
+    """Run the tree-7 demo project as local processes, and yield the deployment once the recorder has
+    evaluated the run and exited. The broker and the agents are still running.
 
     Unlike the demo, this project has a guest password and a web page.
     """

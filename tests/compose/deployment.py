@@ -24,7 +24,7 @@ from vicinal.broker.embedded import find_server
 if TYPE_CHECKING:
     from vicinal.runner.commands.compose.project import Project
 
-# Timeout in seconds, ten times the duration on a loaded machine.
+# Seconds to wait for a service. This is ten times as long as it takes on a busy machine.
 WAIT = 60.0
 
 
@@ -42,7 +42,7 @@ class Deployment:
         self.document: dict[str, Any] = yaml.safe_load((project.out / "compose.yaml").read_text())
         self.ports = {port: _free_port() for port in (8883, 8884, 8885, 8886, 8230)}
         self.processes: dict[str, subprocess.Popen[str]] = {}
-        # Avoid pytest's temporary directory, which the broker's user cannot access.
+        # Avoid pytest's temporary directory, because the unprivileged broker process cannot access it.
         self.root = Path(tempfile.mkdtemp(prefix="vicinal-deployment-"))
         self.root.chmod(0o755)
 
@@ -79,8 +79,8 @@ class Deployment:
                 stdout=out,
                 stderr=err,
                 cwd=folder,
-                # Only the broker drops privileges, since the Python interpreter may be accessible only to
-                # root.
+                # Run only the broker as an unprivileged user. The other services need the Python interpreter,
+                # which may be accessible only to root.
                 **(self._as_owner() if service == "broker" else {}),
             )
         return self.processes[service]

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 
 def address_of(deployment: Deployment, service: str, user: str | None = None) -> Address:
-    """Return the broker address with a service's credentials. ``user`` selects one of the recorder's."""
+    """Return the broker's address with the credentials of a Compose service. The recorder service has several
+    broker users, and ``user`` selects one of them.
+    """
     access = json.loads((deployment.project.out / "secrets" / f"{service}.json").read_text())
     credentials = access["agents"][0]["access"] if user is None else access[user]
     address = Address.at(access["broker"], credentials["user"], credentials["password"])
@@ -27,7 +29,7 @@ def address_of(deployment: Deployment, service: str, user: str | None = None) ->
 
 
 def guest_of(deployment: Deployment) -> Address:
-    """Return the guest listener's address with the guest's credentials."""
+    """Return the address and credentials with which an external (guest) client connects to the broker."""
     password = (deployment.project.out / "secrets" / "guest-password").read_text()
     address = address_of(deployment, "recorder", "judge")
     return replace(address, port=deployment.ports[8884], user="guest", password=password)
@@ -67,5 +69,5 @@ class Someone:
                 await self._changed.wait()
 
     async def until_heard(self, topic: str, payload: bytes) -> None:
-        """Wait for one message."""
+        """Wait until the latest message received on ``topic`` equals ``payload``."""
         await self.until(lambda: self.heard.get(topic) == payload)

@@ -131,7 +131,7 @@ def test_the_days_of_a_certificate_are_read_as_openssl_reads_them(files, year):
     assert read == (x509.not_valid_before_utc, x509.not_valid_after_utc)
 
 
-# -- Unusable files give a one-line error before any connection is made --
+# -- Test that unusable certificate or key files give a one-line error before any connection is made --
 
 
 @pytest.fixture

@@ -86,7 +86,9 @@ def play(tmp_path):
 
 
 def hold(made):
-    """Block the last agent at a fixed round until the test raises the limit in the pod's /tmp/round."""
+    """Edit the deployment so that agent a06 blocks at round ``IN_PLAY``. The agent continues once the test
+    writes a later round number to /tmp/round in its pod.
+    """
     part, agents = made.out / "secrets" / "agent-a06.json", made.out / "agents.yaml"
     part.chmod(0o600)
     part.write_text(
@@ -112,7 +114,7 @@ def wait_for_play(played):
 
 
 def signal_child(namespace, pod, name):
-    """Send a signal to the children of a pod's first process."""
+    """Send a signal to the child processes of PID 1 in a pod."""
     child = "$(grep -l '^PPid:.1$' /proc/*/status | cut -d/ -f3)"
     kubectl(namespace, "exec", pod, "--", "sh", "-c", f"kill -{name} {child}")
 
@@ -130,7 +132,8 @@ def test_pods_of_an_agent_and_of_the_broker_are_lost_and_the_result_is_the_same(
     agents = kubectl(own, "get", "pods", "-l", "job-name=agents", "-o", "name")
     server = kubectl(own, "get", "pods", "-l", f"app.kubernetes.io/component={broker}", "-o", "name")[0]
     signal_child(own, agents[2], "KILL")  # the pod restarts the agent process
-    signal_child(own, "job/recorder", "STOP")  # make the recorder reconnect last
+    # Pause the recorder, so that it reconnects to the replaced broker later than the agents.
+    signal_child(own, "job/recorder", "STOP")
     kubectl(own, "delete", "--grace-period=1", agents[1], server)
     kubectl(own, "exec", agents[6], "--", "sh", "-c", "echo inf >/tmp/next; mv /tmp/next /tmp/round")
     until(lambda: "stopping: 7 agents" in (played.out / "result").read_text(), played.process)

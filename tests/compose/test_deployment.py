@@ -29,7 +29,7 @@ def topic_of(agent, channel, run_id):
     return private if channel == "private words" else makers.get(channel, topics.say)(run_id, agent)
 
 
-# --- the run ----------------------------------------------------------------------------------------------
+# -- Tests of the finished run and its services --
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +111,7 @@ def test_the_broker_finds_nothing_wrong_with_its_files(judged):
         assert word not in said
 
 
-# -- The broker enforces the graph, in which a01's only neighbours are a00, a03 and a04 --
+# -- Test that the broker lets only neighbours communicate. The neighbours of a01 are a00, a03 and a04 --
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -133,7 +133,9 @@ async def test_wildcards_bring_an_agent_nothing_of_strangers(emptied, wildcard):
 
 
 async def reaches_the_recorder_only(emptied, speaker, topic, asked):
-    """Assert that a message on ``topic`` reaches the recorder but not a01, which subscribes to it."""
+    """Assert that a message on ``topic`` reaches the recorder, but not agent a01, which subscribes to the
+    topic without permission.
+    """
     run_id = emptied.project.run
     own = topics.status(run_id, "a01")
     async with (
@@ -145,7 +147,8 @@ async def reaches_the_recorder_only(emptied, speaker, topic, asked):
         await spy.transport.subscribe([asked, own])
         speaking.transport.publish(topic, b"secret")
         await witness.until_heard(topic, b"secret")
-        # The broker has routed the secret by now, so a leaked copy would arrive before this marker.
+        # The broker has routed the secret message by now. If it leaked a copy to the spy, that copy arrives
+        # before the marker message sent here.
         spy.transport.publish(own, b"mark")
         await spy.until_heard(own, b"mark")
         assert topic not in spy.heard
@@ -180,7 +183,7 @@ async def test_whoever_hears_all_agents_may_say_nothing(emptied, mute, witness):
         await hearing.transport.subscribe([forged, genuine])
         await silent.transport.subscribe([genuine])
         silent.transport.publish(forged, b"forged")
-        # the acknowledgement shows that the broker has processed the forged message
+        # Once the broker acknowledges this subscription, it has also processed the forged message.
         await silent.transport.subscribe([forged])
         agent.transport.publish(genuine, b"genuine")
         await hearing.until_heard(genuine, b"genuine")

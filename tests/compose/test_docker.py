@@ -23,7 +23,7 @@ from vicinal.runner.commands.compose.project import ComposeOptions, write
 from vicinal.runner.record import events as journal
 from vicinal.topologies import load_scenario
 
-# Timeout in seconds, ten times the duration on a loaded machine.
+# Seconds to wait for a Docker command or a run. This is ten times as long as it takes on a busy machine.
 WAIT = 240.0
 # Environment variable with colon-separated directories to mount into every container. See .ci/docker.
 MOUNTS = "VICINAL_TESTS_MOUNTS"
@@ -65,7 +65,7 @@ def engine():
 
 
 class Played:
-    """A running play.sh script with a unique Compose project name."""
+    """A running instance of a project's start script, play.sh, under a unique Compose project name."""
 
     def __init__(self, project):
         self.out = project.out
@@ -144,7 +144,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
     gate = tmp_path / "gate"
 
     def hold(project):
-        """Block one agent at a fixed round, so that the run lasts until another has been killed."""
+        """Block agent a06 at a fixed round, so that the run cannot end before the test has killed a01."""
         gate.mkdir()
         shutil.copy(held.__file__, gate / "held.py")
         (gate / "round").write_text(str(IN_PLAY))
@@ -179,7 +179,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
 
 def test_a_broker_that_a_fault_kills_comes_back_and_the_result_is_the_same(play, tmp_path):
     kinds = (
-        # The cut keeps the run going until the other faults have occurred.
+        # Cutting this link keeps the run from finishing before the other faults have occurred.
         {"kind": "cut", "at": 0, "links": [["a03", "a01"]], "lasts": 6},
         {"kind": "broker-kill", "at": 2, "down": 1},
         {"kind": "crash", "at": 3.5, "agents": ["a01"]},

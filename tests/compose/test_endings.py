@@ -46,12 +46,16 @@ def until(condition):
 
 
 def witness(deployment):
-    """Return a client for the recorder's user, which may read all topics and is unused in this run."""
+    """Return an MQTT client with the recorder's credentials, which permit reading all topics. This run
+    records no telemetry, so no other client uses them.
+    """
     return Someone(address_of(deployment, "recorder", "recorder"))
 
 
 async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
-    """If one agent has different rules, the first process to notice reports it and the run fails."""
+    """Test that the run fails if one agent was given different mechanism rules than the others. The first
+    process to notice the mismatch reports it.
+    """
     file = deployment.folder("agent-a02") / "secrets" / "part.json"
     start = json.loads(file.read_text())
     start["agents"][0]["part"]["contract"]["capacities"] = [8.0]
@@ -59,7 +63,7 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     file.write_text(json.dumps(start))
     deployment.up("agent-a00")
     async with witness(deployment) as reader:
-        # Wait until a00 has published the digest of its rules before starting the mismatched agent.
+        # Wait until a00 has published the hash of its rules before starting a02, whose rules differ.
         said = topics.status(deployment.project.run, "a00")
         await reader.transport.subscribe([said])
         await reader.until(lambda: said in reader.heard)
@@ -69,7 +73,7 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     assert "uses rules that differ" in deployment.err("recorder").splitlines()[-1]
     (run_dir,) = (deployment.project.out / "runs").iterdir()
     assert "uses rules that differ" in json.loads((run_dir / "failed.json").read_text())["error"]
-    # The mismatched agent also exits with code 1 and prints an error.
+    # Like the recorder, the agent with the different rules exits with code 1 and prints an error.
     failed = deployment.processes["agent-a02"]
     assert failed.wait(WAIT) == 1
     assert deployment.err("agent-a02").startswith("vicinal agent: agent a02: neighbour ")
@@ -82,7 +86,8 @@ async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
         will = topics.status(deployment.project.run, "a01")
         await reader.transport.subscribe([will])
         agent.kill()
-        # The broker delivers in subscription order, so the recorder gets the last will before this client.
+        # The broker delivers in subscription order. So when this client receives the killed agent's MQTT last
+        # will, the recorder has already been sent it.
         await reader.until(lambda: will in reader.heard and status.read(reader.heard[will]).state == DOWN)
     recorder = deployment.processes["recorder"]
     recorder.send_signal(signal.SIGTERM)

@@ -1,4 +1,6 @@
-"""Test `vicinal run` as a guest of a generated Mosquitto, with valid and invalid credentials."""
+"""Test `vicinal run` as an external (guest) client of a Compose project's Mosquitto broker, with valid and
+invalid credentials.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +59,7 @@ def refused(tmp_path, vicinal_run, monkeypatch):
     return call
 
 
-# --- with a password ------------------------------------------------------------------------------------
+# -- Guests that authenticate with a password --
 
 
 def url_of(address, host="localhost"):
@@ -138,12 +140,14 @@ def test_faults_of_messages_cannot_be_made_inside_tls(emptied, vicinal_run):
     assert "the proxy cannot read TLS traffic" in said
 
 
-# --- with a certificate -----------------------------------------------------------------------------------
+# -- Guests that authenticate with a client certificate --
 
 
 @contextlib.contextmanager
 def broker_of(project, **changed):
-    """Start a project's broker and yield the options to connect. ``changed`` replaces PEM files."""
+    """Start a Compose project's broker, and yield the command-line options that connect to it. Each keyword
+    argument replaces the contents of the project's PEM file of that name.
+    """
     for name, content in changed.items():
         file = project.out / "secrets" / f"{name.replace('_', '-')}.pem"
         file.unlink()

@@ -30,7 +30,9 @@ KINDS = {
 
 
 def written(tmp_path, overrides=(), **wishes):
-    """Write a deployment. Return it with its kustomization and its objects by (kind, name)."""
+    """Generate a Kubernetes deployment. Return the deployment, its parsed kustomization.yaml, and its
+    Kubernetes objects keyed by (kind, name).
+    """
     made = write(load_scenario(str(TREE), overrides), DeployOptions(tmp_path / "out", **wishes), pytest.fail)
     first = yaml.safe_load((made.out / project.FIRST).read_text())
     objects = [
@@ -61,7 +63,8 @@ def test_every_object_is_valid_and_refers_to_what_is_there(tmp_path, overrides, 
 
 
 def test_each_pod_sees_its_own_part_alone(tmp_path, monkeypatch):
-    monkeypatch.setattr(project, "SECRET_LIMIT", 8_000)  # force this small network into several Secrets
+    # Lower the size limit, so that even seven agents' configurations need several Secrets.
+    monkeypatch.setattr(project, "SECRET_LIMIT", 8_000)
     made, first, objects = written(tmp_path)
     shares = [entry for entry in first["secretGenerator"] if entry["name"].startswith("parts-")]
     assert len(shares) > 1

@@ -103,7 +103,8 @@ def test_docker_compose_resolves_the_file_to_what_was_meant(compose, docker_comp
         assert service["user"] == f"{project.owner[0]}:{project.owner[1]}"
         assert service["read_only"]
         if "build" in service:
-            # $HOME was not interpolated. `docker compose config` prints the dollar sign escaped.
+            # Check that Compose did not expand $HOME in the path. `docker compose config` prints a literal
+            # dollar sign as $$.
             assert service["build"]["context"].endswith("/$$HOME/vicinal")
 
 
@@ -228,7 +229,8 @@ def test_hosts_get_the_parts_of_their_own_agents_and_few_edges_cross(compose):
         [entry["part"]["agent"] for entry in secret(project, f"host-{k}.json")["agents"]] for k in range(2)
     ]
     assert sorted(map(len, carried)) == [3, 4]
-    # One host gets exactly one of the root's two subtrees, so only one edge crosses between hosts.
+    # One container gets exactly one of the root agent's two subtrees, so only one edge of the graph crosses
+    # between the two containers.
     assert ["a01", "a03", "a04"] in carried or ["a02", "a05", "a06"] in carried
     users = {e["access"]["user"] for k in range(2) for e in secret(project, f"host-{k}.json")["agents"]}
     assert users == {f"agent-a0{k}" for k in range(7)}
@@ -258,7 +260,7 @@ def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tm
     for name, service in document["services"].items():
         assert ("my_own_dynamics.py" in service["secrets"]) == (name != "broker")
     assert secret(project, "agent-a00.json")["import_path"] == ["/run/secrets"]
-    # The recorder must be able to import the class from the directory of its scenario file.
+    # The recorder must be able to import the user's class from the directory that holds scenario.json.
     show = [
         sys.executable,
         "-P",

@@ -1,4 +1,4 @@
-"""Test the input validation, imports and shutdown of an agent process started from a file."""
+"""Test the input validation, imports and shutdown of an agent process started from a configuration file."""
 
 from __future__ import annotations
 
@@ -144,7 +144,7 @@ async def test_agents_that_were_handed_their_part_end_with_whoever_did(grants):
 
 
 def test_the_agent_s_requirements_are_what_it_imports_and_the_project_s_own():
-    """`docker/requirements-agent.txt` lists exactly the packages that a running agent imports.
+    """Test that `docker/requirements-agent.txt` lists exactly the packages that a running agent imports.
 
     Some are imported on demand, for assignment problems and for taxes computed by a linear program.
     """
@@ -180,7 +180,8 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     )
     packages = importlib.metadata.packages_distributions()
     imported = {name for name in done.stdout.split() if name in packages} - {"vicinal"}
-    # paho comes with aiomqtt, uvloop is imported when the loop starts, and charset_normalizer is optional.
+    # Leave some packages out of the comparison: paho is installed with aiomqtt, uvloop is imported only when
+    # the event loop starts, and charset_normalizer is optional.
     assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - {"uvloop"}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
@@ -266,7 +267,7 @@ def test_nothing_else_gets_into_the_build(name):
     assert not into_the_build(name)
 
 
-# -- Three agents without a runner --
+# -- Tests of three agents that are started directly, without `vicinal run` --
 
 
 async def started(folder, name, start, *options):

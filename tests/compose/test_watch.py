@@ -1,4 +1,6 @@
-"""Test how ``ReportCollector`` handles reports, statuses and malformed messages."""
+"""Test how ``ReportCollector`` handles the agents' progress reports, results and connection statuses,
+including malformed ones.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,7 @@ def test_the_run_ends_with_the_last_result_and_once(heard):
         assert not heard.ended
         heard.report(agent, "result")
         heard.report(HUB, "result")  # agents retransmit their results
-    assert heard.ended == 1 + 1  # the hub's duplicate triggers the callback again
+    assert heard.ended == 1 + 1  # the duplicate result triggers the end-of-run callback a second time
     assert heard.watch.missing == []
     assert heard.watch.failure is None
 
@@ -198,7 +200,9 @@ values = st.recursive(
 
 @given(st.sampled_from(["progress", "result", "failed"]), st.data())
 def test_what_is_read_can_be_shown(what, data):
-    """A report with one arbitrary field is either rejected or safe to display."""
+    """Test that an agent's report with an arbitrary value in one field is either rejected as malformed or can
+    be displayed without an error.
+    """
     whole = {"progress": PROGRESS, "result": RESULT, "failed": {"error": "x"}}[what]
     name = data.draw(st.sampled_from(sorted(whole)))
     try:

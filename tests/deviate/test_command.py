@@ -16,7 +16,7 @@ from vicinal.topologies import load_scenario
 CORN = ["deviate", "network-corn-5", "--agent", "a3", "--quiet"]
 PAGE = (Path(__file__).parents[2] / "docs" / "deviate.md").read_text("utf-8")
 CODE = re.search(r"```python\n(# late\.py\n.*?)```", PAGE, re.DOTALL)[1]
-PLAIN = ("--quiet", "--json", "--set", "record.plot=false")  # plotting takes a second
+PLAIN = ("--quiet", "--json", "--set", "record.plot=false")  # skip the plot, which takes a second
 
 
 def called(capsys, *arguments):
@@ -112,7 +112,8 @@ def test_the_class_of_the_page_is_a_strategy(tmp_path, capsys, monkeypatch):
     assert code == 0
     late, honest = json.loads(said)["points"]
     assert honest["learning"]["payoffs"] == json.loads(said)["honest"]["payoffs"]
-    # Deviating late converges to the same payoff as deviating from the first round, by a different path.
+    # An agent that starts to deviate late converges to the same payoff as one that deviates from the first
+    # round. The runs take different paths, so their payoffs are not exactly equal.
     early = experiment(
         ExperimentSetup.of(load_scenario("star-9")), DeviateOptions(("a02",), "exaggerate", (0.5,))
     ).points[0]
@@ -150,7 +151,9 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
 
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
-    """Agent a01 can reach only the link that it needs, so it cannot claim to need another."""
+    """Test that the command gives no verdict if the strategy leaves the agent's messages unchanged. Agent a01
+    can reach only the link that it needs, so it cannot falsely claim to need another.
+    """
     lie = (
         "--agent",
         "a01",
@@ -184,7 +187,8 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
     )
     down, honest, up = (point["changes_report"] for point in json.loads(said)["points"])
     assert not honest
-    assert down != up  # with two types, the agent can misreport in only one direction
+    # There are only two preference types, so the agent can claim a higher or a lower type, but not both.
+    assert down != up
 
 
 def test_a_lie_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, capsys):

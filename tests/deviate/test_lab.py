@@ -1,4 +1,6 @@
-"""Compare deviators' gains with closed forms, the planner's solution and the Nash property."""
+"""Test the measured gains of deviating agents against closed-form values and centrally computed optima. Also
+test that no unilateral deviation from the equilibrium gains.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,9 @@ def paid(payoff, strategy):
 
 
 def held(place):
-    """Return a case's honest result and the deviator's payoff function with the others fixed."""
+    """Run a case from ``PLACES`` with all agents honest. Return the outcome, and the deviating agent's payoff
+    as a function of its strategy while the other agents' messages stay fixed.
+    """
     agent = PLACES[place][2]
     ended, found = lab.honestly(stage(place), (agent,))
     return ended, found[agent]
@@ -83,7 +87,8 @@ def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
 
 @pytest.mark.parametrize("shift", [-1.0, 0.25, 2.0])
 def test_a_shifted_quadratic_loses_its_closed_form_against_held_prices(shift):
-    # At a fixed price, the deviator buys shift / (2 |theta|) more than is optimal.
+    # The agent's utility is theta x^2 + sigma x, and it adds `shift` to sigma. At a fixed price, it therefore
+    # buys shift / (2 |theta|) more than is optimal.
     (theta,) = stage("private").loaded.utilities["a02"]["theta"]
     _, of = held("private")
     lost = paid(of, build({"name": "shift", "size": shift, "seed": 0})) - paid(of, Strategy(0.0))
@@ -128,8 +133,8 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
 
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(strategy, size):
-    # With weak budget balance an agent pays only amount times price, and the learning agents take prices as
-    # given, exactly as in naive price iteration.
+    # With weak budget balance, an agent pays only amount times price, and the other agents take prices as
+    # given. The deviator therefore gains exactly as much as under price iteration without a mechanism.
     report = tried("unicast, weak", strategy, size)
     lie = next(p for p in report.points if p.size == size)
     assert lie.learning.rest
@@ -139,7 +144,8 @@ def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(s
 
 @pytest.mark.parametrize("part", [0.05, 0.5])
 def test_withheld_prices_cost_their_square(part):
-    # On a saturated link, an agent's quoted price p affects its tax only through (p - pbar)^2.
+    # On a link at full capacity, the price p that an agent quotes affects its tax only through the penalty (p
+    # - pbar)^2, where pbar is the other agents' mean quote.
     contracts = contracts_of(stage("unicast").loaded.game())
     price = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).prices["corn"]
     (lie,) = tried("unicast", "free-ride", part).points
@@ -161,7 +167,8 @@ def test_deviators_are_played_in_every_mechanism(place):
 def test_a_constant_allocation_is_what_the_others_learn_to_live_with():
     (point,) = tried("public", "constant", 0.8).points
     assert point.learning.rest
-    # All agents get the same amount of a public good, so an agent that never adjusts determines it.
+    # All agents get the same amount of a public good. An agent that never changes its demand therefore
+    # determines that amount.
     for x in point.learning.allocation.values():
         assert x[0] == pytest.approx(0.8, rel=1e-5)
 

@@ -1,4 +1,6 @@
-"""Unit tests of the utilities, demands and relayed values that deviation strategies report."""
+"""Test how each deviation strategy distorts an agent's claimed utility, its demand, and the values that it
+relays to its neighbours.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,7 @@ def test_a_claimed_utility_answers_as_the_quadratic_that_it_is(scale, shift, the
 
 def test_who_claims_not_to_care_demands_what_the_ridge_alone_says():
     claimed = ReportedUtility(SEEN.utility, Lie(scale=0.0))
-    assert claimed.demand(np.array([3.0]), 2.0) == pytest.approx(-1.5)  # argmax -3 x - x^2
+    assert claimed.demand(np.array([3.0]), 2.0) == pytest.approx(-1.5)  # -1.5 maximises -3 x - x^2
     with pytest.raises(ValueError, match="scale > 0"):
         claimed.demand(np.array([3.0]))
 

@@ -1,4 +1,6 @@
-"""Drivers with deliberate, realistic bugs that the simulator must detect."""
+"""Variants of ``Agent``, the driver that runs a protocol over the network, with deliberate and realistic
+bugs. The simulator must detect each bug.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,9 @@ from vicinal.node.driver.ticks import TickSynchroniser
 
 
 class OneRound(Agent):
-    """A driver that keeps only the latest round, so it cannot retransmit to a lagging neighbour."""
+    """A faulty agent that keeps only its latest round's messages, so it cannot retransmit earlier ones to a
+    lagging neighbour.
+    """
 
     class Keeper(RoundSynchroniser):
         def _repeat(self, *what, **how):
@@ -25,7 +29,9 @@ class OneRound(Agent):
 
 
 class AcknowledgesReceipt(Agent):
-    """A driver that treats delivery as acknowledgement, so messages lost in a crash are not resent."""
+    """A faulty agent that never retransmits a message once it was delivered, even if the receiver then lost
+    the message in a crash.
+    """
 
     delivered: set = set()  # noqa: RUF012 - deliberately shared by all agents of the run
 
@@ -50,7 +56,9 @@ class AcknowledgesReceipt(Agent):
 
 
 class Around:
-    """A store wrapper that delegates every call. Subclasses override methods to add bugs."""
+    """A wrapper that delegates every call to an agent's state store. Subclasses override methods to
+    add bugs.
+    """
 
     def __init__(self, store):
         self.store = store
@@ -69,7 +77,7 @@ class Around:
 
 
 class ForgetsPrevious(Agent):
-    """A driver that restores its latest messages after a crash, but not those of the previous round."""
+    """A faulty agent that restores its latest messages after a crash, but not those of the previous round."""
 
     class Store(Around):
         def load(self):
@@ -81,14 +89,16 @@ class ForgetsPrevious(Agent):
 
 
 class MixesEpochs(Agent):
-    """A driver that accepts messages from earlier epochs as current."""
+    """A faulty agent that accepts messages from before a restart of the computation (from an earlier epoch)
+    as current.
+    """
 
     def receive(self, message):
         super().receive(replace(message, epoch=self.epoch) if message.epoch < self.epoch else message)
 
 
 class SpeaksFirst(Agent):
-    """A driver that sends messages before the state they depend on is durable."""
+    """A faulty agent that sends messages before it has saved the state that they depend on."""
 
     class Store(Around):
         def __init__(self, store):
@@ -114,7 +124,7 @@ class SpeaksFirst(Agent):
 
 
 class GivesUp(Agent):
-    """A driver that leaves as soon as it has a result, although neighbours may need retransmissions."""
+    """A faulty agent that leaves as soon as it has a result, although neighbours may need retransmissions."""
 
     def finish(self):
         super().finish()
@@ -123,7 +133,7 @@ class GivesUp(Agent):
 
 
 class Raises(Agent):
-    """A driver that raises an exception on a duplicate message."""
+    """A faulty agent that raises an exception when it receives a duplicate message."""
 
     def reject(self, kind):
         if kind == "duplicate":
@@ -132,7 +142,9 @@ class Raises(Agent):
 
 
 class Trusting(Agent):
-    """An asynchronous driver that does not notice when a restarted neighbour has lost state."""
+    """A faulty asynchronous agent that does not notice when a restarted neighbour has lost its
+    saved state.
+    """
 
     class Keeper(TickSynchroniser):
         def take(self, message):
@@ -143,7 +155,7 @@ class Trusting(Agent):
 
 
 class Silent(Agent):
-    """An asynchronous driver that stops retransmitting once it has a result."""
+    """A faulty asynchronous agent that stops retransmitting once it has a result."""
 
     class Keeper(TickSynchroniser):
         def again(self):
@@ -155,7 +167,9 @@ class Silent(Agent):
 
 
 class KeepsOldWords(Agent):
-    """A driver that drops a neighbour without opening a new epoch, while others still count it."""
+    """A faulty agent that continues without a lost neighbour but does not restart the computation. The other
+    agents therefore still count that neighbour as a participant.
+    """
 
     def go_on_without(self, who):
         self.neighbours.drop(who, self.clock())
@@ -167,7 +181,7 @@ class KeepsOldWords(Agent):
 
 
 class ForgetsWhoDidNotJoin(Agent):
-    """A driver that starts without an absent neighbour but forgets that decision on restart."""
+    """A faulty agent that starts without an absent neighbour, but forgets that decision when it restarts."""
 
     dropping = False
 
@@ -182,7 +196,7 @@ class ForgetsWhoDidNotJoin(Agent):
 
 
 class NeverTakesBack(Agent):
-    """A driver that never readmits a falsely suspected neighbour."""
+    """A faulty agent that never readmits a neighbour that it wrongly suspected of having died."""
 
     class Membership(Membership):
         def admit(self, src, epoch):

@@ -1,4 +1,6 @@
-"""A fixture that keeps the cases of pinned seeds stable."""
+"""A fixture that makes the seeds hard-coded in tests generate the same simulation cases when new mechanisms
+are added.
+"""
 
 import pytest
 
@@ -9,7 +11,9 @@ DRAWN = {"consensus", "linear", "multicast", "private-goods", "public-goods", "s
 
 @pytest.fixture
 def steady_draws(monkeypatch):
-    """Restrict sampling to a fixed set of mechanisms, so that new ones do not change a seed's case."""
+    """Let the simulator draw only from a fixed set of mechanisms, so that adding a mechanism does not change
+    the case that a seed generates.
+    """
     every = instances.known
 
     def known(*, free=False):

@@ -1,4 +1,6 @@
-"""Select simulation cases by size, without computing the expensive reference runs of the others."""
+"""Select generated simulation cases by their number of agents. Rejected cases skip their expensive fault-free
+reference run.
+"""
 
 import contextlib
 from unittest import mock
@@ -12,7 +14,9 @@ class _Unwanted(Exception):
 
 
 def cases_of(seeds, agents, free=None):
-    """Yield the seeds' cases with at most ``agents`` agents. ``free`` optionally selects the mode."""
+    """Generate a simulation case for each seed, and yield those with at most ``agents`` agents. ``free=True``
+    keeps only asynchronous cases, and ``free=False`` only round-based ones.
+    """
     played = SimulationInstance.reference
 
     def reference(instance):

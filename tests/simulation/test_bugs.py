@@ -1,4 +1,6 @@
-"""Test that the simulator fails drivers and protocols with known bugs, and passes the correct ones."""
+"""Test that the simulator reports violations for agents and protocols with known bugs, and none for the
+correct implementations.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,9 @@ SEEDS = 400
 
 
 def small_cases(first=0, free=False):
-    """Return cases that take only a few milliseconds, in seed order."""
+    """Return small simulation cases, which take only a few milliseconds each, starting at the seed
+    ``first``.
+    """
     cases = cases_of(range(first, first + (10 * SEEDS if free else SEEDS)), 10, free)
     return (case for case in cases if not case.members)
 
@@ -37,7 +41,8 @@ def first_failure(driver, first=0, free=False):
 
 
 @pytest.mark.parametrize(
-    ("driver", "first", "said"),  # `first` is a starting seed that keeps the search short
+    # The search for a failing seed starts at `first`, which is chosen to keep the search short.
+    ("driver", "first", "said"),
     [
         (bugs.OneRound, 13, "liveness: "),
         (bugs.AcknowledgesReceipt, 20, "liveness: "),
@@ -62,7 +67,8 @@ def test_a_driver_with_a_known_mistake_fails_on_some_seed_and_the_right_one_does
 def test_a_mistake_that_matters_in_one_round_only_fails_where_every_round_has_losses(driver, first, every):
     case = next(small_cases(first))
     names = sorted(case.instance.parts)
-    # Either every crash directly follows a snapshot, or agents exit and cannot repeat a lost goodbye.
+    # Provoke each bug. For ForgetsPrevious, agents crash repeatedly, each time directly after saving a
+    # snapshot. For GivesUp, finished agents exit, so they cannot retransmit a lost goodbye message.
     crashes = [
         Crash(kind="crash", at=0.3 + every * k, agents=(names[k % len(names)],), down=0.01)
         for k in range(40 if every else 0)
@@ -99,7 +105,9 @@ def hasty(diameter, resume=None):
 
 
 def nearsighted(diameter, resume=None):
-    """Run the stopping rule with too small a diameter, so that agents stop in different rounds."""
+    """Run the stopping rule with an underestimated graph diameter, so that agents stop in different
+    rounds.
+    """
     from vicinal.node.consensus.counters import counters
 
     return counters(1, resume)

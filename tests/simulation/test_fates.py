@@ -31,7 +31,8 @@ def test_rates_are_kept_and_cease():
     fate = FaultyLinks(Rates(loss=0.3, duplicate=0.2), until=10.0)
     sizes = [len(delays) for delays in many(fate)]
     assert 0.27 < sizes.count(0) / len(sizes) < 0.33
-    assert 0.12 < sizes.count(2) / len(sizes) < 0.16  # 20 % of the 70 % that are delivered
+    # 70 % of the messages are delivered and 20 % of those are duplicated, so about 14 % arrive twice.
+    assert 0.12 < sizes.count(2) / len(sizes) < 0.16
     assert {len(delays) for delays in many(fate, now=10.0)} == {1}
 
 
@@ -150,6 +151,6 @@ def test_an_agent_killed_after_the_end_leaves_although_nobody_is_left_to_greet_i
     world.run(100.0, lambda: any(agent.state == LINGERING for agent in world.agents.values()))
     world.kill(next(i for i, agent in world.agents.items() if agent.state == LINGERING), 30.0)
     world.run(100.0, lambda: all(agent.state == GONE for agent in world.agents.values()))
-    world.network.forget()  # emulate a broker restart that loses all retained statuses
+    world.network.forget()  # emulate a broker restart that loses the agents' retained status messages
     world.run(100.0)
     assert {i: a.result for i, a in world.agents.items()} == undisturbed()

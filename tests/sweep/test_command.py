@@ -23,7 +23,9 @@ PAGE = (Path(__file__).parents[2] / "docs" / "sweep.md").read_text("utf-8")
 
 @pytest.fixture
 def played(monkeypatch):
-    """Return a list that collects the cells run in this process."""
+    """Return a list that collects the parameter values and seed of each sweep run executed in this
+    process.
+    """
     seen = []
 
     def counted(plan, cell, *rest):
@@ -123,7 +125,8 @@ def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     _, _, errors = called(capsys, *command)
     assert pq.read_table(tmp_path / "sweep.parquet")["agents"].to_pylist() == [4, 6]
     assert "--set topology.agents=7 has no effect" in errors
-    # In format 1 the table overwrote the axis, so rows of that format are rerun, but only once.
+    # In sweeps stored in format 1, the grid key `topology` overwrote `topology.agents`. Check that runs
+    # stored in that format are repeated, but only once.
     cells = tmp_path / "cells.jsonl"
     cells.write_text(cells.read_text().replace('"format": 2, ', ""))
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""Tests of sweeps from Python and of their figures."""
+"""Test running and plotting parameter sweeps through the Python API."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def test_a_graph_is_swept_and_other_utilities_do_not_resume_it(tmp_path):
 
     frame = sweep(5.0)
     assert list(frame.welfare) == pytest.approx([9, 16])
-    assert sweep(5.0).equals(frame)  # including cpu_seconds, so nothing ran again
+    assert sweep(5.0).equals(frame)  # even cpu_seconds is equal, which shows that no run was repeated
     with pytest.raises(vicinal.UserError, match="differs in its scenario"):
         sweep(6.0)
 

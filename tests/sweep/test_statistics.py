@@ -1,4 +1,4 @@
-"""Compare the confidence intervals with SciPy's, and test their coverage."""
+"""Test that a sweep's confidence intervals match SciPy's, and contain the true mean as often as claimed."""
 
 from __future__ import annotations
 
@@ -39,7 +39,8 @@ def test_a_bootstrap_interval_is_the_same_every_time_and_lopsided_where_values_a
     x = [1.0, 1.1, 1.2, 1.0, 50.0]
     found = estimate(x, "bootstrap")
     assert found == estimate(x, "bootstrap")
-    assert found.low >= 1.0  # unlike Student's interval, which extends below 0
+    # The bootstrap interval stays within the data's range, whereas Student's interval extends below 0.
+    assert found.low >= 1.0
     assert estimate(x).low < 0.0
     assert found.high - found.mean > found.mean - found.low
 

@@ -25,7 +25,7 @@ def _machines():
 
 
 def vicinal(machines, pool, folder, *arguments):
-    """Start a run from the first machine."""
+    """Start ``vicinal run --workers`` on emulated machine 0, and return the process."""
     command = [str(BIN / "vicinal"), "run", *arguments, "--workers", pool.url, "--set", "record.plot=false"]
     output = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "cwd": folder}
     return machines.start(0, *command, "--json", **output)
@@ -46,16 +46,20 @@ def test_agents_of_two_machines_play_over_the_broker_of_a_third(tmp_path):
 
 @pytest.fixture(scope="module")
 def expected():
-    """Return the reference result of binary-tree-31, computed in one process."""
+    """Run the scenario binary-tree-31 in one process, and return the result that distributed runs
+    must match.
+    """
     return run("binary-tree-31", overrides="record.plot=false", virtual=True).as_dict()
 
 
 def played(machines, pool, folder, strike):
-    """Run with a broker server per machine and call ``strike`` mid-run. Return the result and stderr."""
+    """Run binary-tree-31 with a broker server on each machine, and call ``strike`` to inject a fault during
+    the run. Return the run's result and its standard error.
+    """
     arguments = "binary-tree-31", "--listen", "workers", "--set", "recovery.restart=true"
     process = vicinal(machines, pool, folder, *arguments)
     said = next(line for line in process.stderr if line.startswith("running"))
-    strike()  # hundreds of rounds of 40 ms remain at this point
+    strike()  # the run cannot have ended yet: hundreds of rounds of 40 ms each remain
     out, err = process.communicate()
     assert process.returncode == 0, said + err
     return json.loads(out), err
@@ -81,7 +85,7 @@ def test_a_machine_that_is_cut_off_for_a_while_goes_on_where_it_was(tmp_path, ex
 
         def cut():
             machines.away.add(3)
-            time.sleep(3.0)  # the duration of the outage is the subject of this test
+            time.sleep(3.0)  # a real sleep, because this test is about an outage that lasts for a while
             machines.away.clear()
 
         found, _ = played(machines, pool, tmp_path, cut)

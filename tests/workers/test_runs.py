@@ -26,7 +26,7 @@ SAME = ("allocation", "prices", "taxes", "rounds", "messages")
 
 @pytest.fixture(scope="module")
 def expected():
-    """Return the reference result of star-9, computed in one process."""
+    """Run the scenario star-9 in one process, and return the result that runs on Dask workers must match."""
     return api.run("star-9", overrides="record.plot=false", virtual=True).as_dict()
 
 
@@ -37,7 +37,9 @@ def elsewhere(tmp_path, monkeypatch):
 
 @pytest.fixture
 def gate(tmp_path, monkeypatch):
-    """Return a file that blocks agents at round 3 until the test writes a later round to it."""
+    """Make the agents block at round 3. Return the file to which the test writes a later round number to let
+    them continue.
+    """
     gate = tmp_path / "gate"
     gate.write_text("3")
     monkeypatch.setenv(held.GATE, str(gate))
@@ -85,7 +87,8 @@ async def test_a_run_that_is_called_off_leaves_nothing_on_the_workers(url, gate)
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running
-    assert sum(errands._under_way.values()) == 0  # every task has waited for its process to exit
+    # No worker task remains. Each task waits for its agent process to exit, so no process remains either.
+    assert sum(errands._under_way.values()) == 0
     assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 
 
@@ -96,7 +99,7 @@ def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, cap
     assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; set recovery.restart")
 
 
-# -- User errors give one line with a remedy --
+# -- Test that each user error prints one line that says what to do --
 
 
 def refused(capsys, *arguments):
