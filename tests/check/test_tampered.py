@@ -101,7 +101,7 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
     def repeat_wrongly(accounts):
-        # Falsify a proxy (a relayed copy of another agent's demand) in the message of a30, a leaf of the
+        # Falsify a proxy (an estimate of another agent's demand) in the message of a30, a leaf of the
         # tree. No shortest path uses a leaf's proxies, so the error affects only a30's own tax,
         # quadratically.
         accounts["a30"]["result"]["message"][1][0] += 2e-5
