@@ -17,7 +17,8 @@ from pathlib import Path
 from benchmarks.rounds import measure
 from vicinal.runner import run
 
-# name -> (graph, hosts, connections, rounds, scenario settings)
+# The configurations to measure: name -> (graph, number of agent processes or None for one per agent,
+# connection mode, rounds, scenario settings).
 CELLS: dict[str, tuple[str, int | None, str, int, list[str]]] = {
     "tree, 31 processes": ("tree", None, "agent", 2000, []),
     "tree, 2 hosts, shared connections": ("tree", 2, "host", 6000, []),
@@ -30,7 +31,9 @@ COLUMNS = ("rounds_per_second", "agent_us_per_message", "broker_us_per_message",
 
 
 def exchange(repeats: int) -> None:
-    """Measure neighbour exchange for every configuration in ``CELLS``."""
+    """Measure how fast agents exchange vectors with their neighbours, for every configuration in
+    ``CELLS``.
+    """
     runs: dict[str, list[dict[str, float]]] = {name: [] for name in CELLS}
     for _ in range(repeats):
         for name, cell in CELLS.items():
@@ -76,7 +79,9 @@ def start_up(repeats: int) -> None:
 
 
 def _demo(script: str) -> tuple[float, float, float]:
-    """Return the seconds until the first output line, the first complete round and the verdict."""
+    """Run the scenario summary-tree-31 from the command line. Return the seconds until its first output line,
+    its first complete round and its final result.
+    """
     with tempfile.TemporaryDirectory() as directory:
         out, began = Path(directory) / "run", time.monotonic()
         command = [script, "run", "summary-tree-31", "--json", "--out", out]

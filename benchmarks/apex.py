@@ -48,12 +48,13 @@ def measure(rounds: int, lag: int | None) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Alternate both measurements and print the medians."""
+    """Measure plain neighbour exchange and voting alternately, and print the median speeds."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=1500)
     parser.add_argument("--repeats", type=int, default=3)
     chosen = parser.parse_args()
-    # The tree has depth 4, so a lag of 8 gives one decision per message round.
+    # The tree has depth 4, so a vote needs 8 rounds to go up and down. Allowing that lag gives one decision
+    # per message round.
     runs = [(measure(chosen.rounds, None), measure(chosen.rounds, 8)) for _ in range(chosen.repeats)]
     exchange, vote = ([statistics.median(one[k][m] for one in runs) for m in (0, 1)] for k in (0, 1))
     print(

@@ -40,7 +40,7 @@ from vicinal.runner.launch import faults, launch
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# experiment -> measurement -> its upper limit
+# The goals of each fault experiment, as experiment -> measurement -> largest acceptable value.
 GOALS: dict[str, dict[str, float]] = {
     "kill10": {},
     "killall": {},
@@ -76,7 +76,7 @@ async def kill(number: int, durable: str, k: int) -> dict[str, Any]:
 
 
 async def kill_broker(k: int) -> dict[str, Any]:
-    """Kill the broker three times, and delete its store on one of them."""
+    """Kill the broker three times during a run. One of the three kills also deletes its stored data."""
 
     async def attempt(observer: Observer, until: float) -> dict[str, Any]:
         rng = random.Random(k)
@@ -147,7 +147,7 @@ def _playing(result: Any) -> float:
 
 
 async def repetition(what: str, chosen: argparse.Namespace, k: int) -> dict[str, Any]:
-    """Run repetition k of an experiment."""
+    """Run the fault experiment ``what`` once and return its measurements. ``k`` seeds any random faults."""
     match what:
         case "kill10":
             return await kill(10, chosen.durable, k)
@@ -168,13 +168,17 @@ async def repetition(what: str, chosen: argparse.Namespace, k: int) -> dict[str,
 
 
 def figures(done: list[dict[str, Any]], name: str) -> list[float]:
-    """Collect all values of a measurement. A repetition may have several, or none."""
+    """Collect the values of one measurement from all repetitions of an experiment. A repetition may
+    contribute several values, or none.
+    """
     values = [each[name] for each in done if each.get(name) is not None]
     return [x for value in values for x in (value if isinstance(value, list) else [value])]
 
 
 def repeat(what: str, chosen: argparse.Namespace, say: Callable[[str], None]) -> tuple[bool, bool]:
-    """Repeat and print an experiment. Return whether all results were right and all goals were met."""
+    """Repeat a fault experiment and print its measurements. Return two flags: whether every run gave the
+    right result, and whether all limits in ``GOALS`` were met.
+    """
     done: list[dict[str, Any]] = []
     for k in range(chosen.repeats):
         try:

@@ -1,4 +1,4 @@
-"""Compare the median rounds of each consensus primitive with reference values.
+"""Measure how many rounds each consensus algorithm needs, and compare the medians with expected values.
 
     python -m benchmarks.consensus_rounds [--graphs tree ...] [--primitives ratio ...] [--draws R] [--quick]
 
@@ -41,7 +41,7 @@ TOLERANCE = 1e-9
 LIMIT = 60_000
 Hears = dict[str, list[str]]
 
-# The reference values: primitive -> graph -> loss in percent -> rounds.
+# The expected median rounds to convergence, as algorithm -> graph -> message loss in percent -> rounds.
 SPEC: dict[str, dict[str, dict[int, int]]] = {
     "minimum": {
         "tree": {0: 7, 30: 12, 70: 32},
@@ -76,7 +76,7 @@ SPEC: dict[str, dict[str, dict[int, int]]] = {
 }
 
 
-# The number of input seeds behind the reference medians of each graph.
+# For each graph, the number of random inputs over which the expected medians in SPEC were taken.
 SEEDS = {"tree": 10, "er": 10, "path": 10, "ring": 5, "grid": 3}
 
 
@@ -117,12 +117,16 @@ def second_eigenvalue(hears: Hears) -> float:
 
 
 def own_estimate(x: float, say: Say) -> float:
-    """Return a flow-updating agent's input minus its flows, before it averages with its neighbours."""
+    """Return an agent's estimate of the mean in the flow-updating algorithm, before it averages with its
+    neighbours. The estimate is its input minus its flows to them.
+    """
     return x - math.fsum(flow for _, flow, _, _ in say.snapshot[3])
 
 
 def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, seed: int) -> int:
-    """Count the protocol's rounds until all agents converge, excluding Metropolis' exchange of degrees."""
+    """Run a consensus algorithm, and count the rounds until all agents converge. The initial round in which
+    Metropolis agents exchange their degrees is not counted.
+    """
     mean, least = math.fsum(x.values()) / len(x), min(x.values())
     name, *guess = primitive.split()
     rho = None
@@ -153,7 +157,7 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
     behind = set(hears)
     while True:
         net.step()
-        # Test only the agents that had not converged. Once they have, test all agents again.
+        # To save time, check only the agents that had not yet converged. When none remain, check all again.
         behind = {i for i in behind if not done(i)} or {i for i in hears if not done(i)}
         if not behind:
             return net.ticks - extra
@@ -164,7 +168,9 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
 def rounds_by_numpy(
     primitive: str, hears: Hears, x: dict[str, float], loss: float, draws: int, draw: vectorised.Draw
 ) -> list[int]:
-    """Count the rounds per loss pattern with the NumPy implementation (minimum, ratio and flow only)."""
+    """Return the rounds to convergence for each of ``draws`` random patterns of message loss. This uses the
+    NumPy versions of the algorithms, which exist only for "minimum", "ratio" and "flow".
+    """
     wiring, mean = vectorised.Wiring(hears), math.fsum(x.values()) / len(x)
     values = np.array([x[i] for i in wiring.agents])
     if primitive == "minimum":
@@ -176,7 +182,9 @@ def rounds_by_numpy(
 
 
 def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float, float, float]:
-    """Return the mean and the 95 % interval, over loss patterns, of the median number of rounds."""
+    """Estimate how the median number of rounds to convergence varies with the random message losses. Return
+    its mean and the two ends of its 95 % interval.
+    """
     hears, by_seed = network(graph), []
     for seed in range(SEEDS[graph]):
         rng = np.random.default_rng([seed, 1])  # independent of the inputs' generator
@@ -188,7 +196,9 @@ def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float
 
 
 def exact_rounds(graph: str, seed: int) -> str:
-    """Return a line with the rounds of the exact primitives, and whether their results were correct."""
+    """Run graph discovery, tree summation and set flooding. Return a line of text with their round counts and
+    whether the sums were exact.
+    """
     hears = network(graph)
     x = inputs(hears, seed)
     found = lockstep.run({i: survey(i) for i in hears}, hears)
@@ -208,7 +218,9 @@ def exact_rounds(graph: str, seed: int) -> str:
 
 
 def cell(primitive: str, graph: str, percent: int, expected: int, draws: int, by_generators: bool) -> str:
-    """Format one row: the reference rounds, the measured rounds and the interval over loss patterns."""
+    """Format the table row for one algorithm, graph and loss rate. It shows the expected and the measured
+    rounds and, if messages are lost, a 95 % interval.
+    """
     hears, loss = network(graph), percent / 100
     ours: float | None = None
     row = f"{primitive:17}{graph:6}{percent:4}%{expected:8}"
@@ -229,7 +241,7 @@ def cell(primitive: str, graph: str, percent: int, expected: int, draws: int, by
 
 
 def main() -> None:
-    """Print the table of reference and measured rounds."""
+    """Print a table of the expected and the measured rounds of each consensus algorithm."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--graphs", nargs="+", default=list(SEEDS), choices=list(SEEDS))
     parser.add_argument("--primitives", nargs="+", default=list(SPEC), choices=list(SPEC))
@@ -245,7 +257,8 @@ def main() -> None:
         for graph in chosen.graphs:
             for percent, expected in SPEC[primitive].get(graph, {}).items():
                 work = expected * sizes[graph]
-                # Use fewer loss patterns for expensive cases, since the rounds of averages vary little.
+                # Sample fewer patterns of message loss in expensive cases. The round counts of the averaging
+                # algorithms vary little between patterns.
                 draws = chosen.draws if work < 1e6 else max(chosen.draws // 10, 1)
                 row = cell(primitive, graph, percent, expected, draws, work < 1e6 or not chosen.quick)
                 print(row, flush=True)

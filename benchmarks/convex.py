@@ -1,4 +1,5 @@
-"""Measure convex agents: ``python -m benchmarks.convex waves|scale|random|rivals``.
+"""Benchmark agents that schedule devices with convex costs under shared limits. Usage: ``python -m
+benchmarks.convex waves|scale|random|rivals``.
 
 ``waves`` needs PYPOWER, and ``rivals`` needs disropt. Times are CPU seconds.
 """
@@ -32,7 +33,9 @@ def timed(function, *arguments):
 
 
 def play(environment, rule, tolerance=1e-6):
-    """Run the protocol in lockstep and judge it. The time excludes loading and judging."""
+    """Solve a scheduling problem with all agents in one process, and return the checked result with its CPU
+    time. The time excludes loading and checking.
+    """
     game = load(instances.scenario(environment, rule, stopping={"tolerance": tolerance})).game()
     results, seconds = timed(replay, game)
     numbers = judge(FinishedRun(game, (), {agent: vars(result) for agent, result in results.items()}))
@@ -41,7 +44,8 @@ def play(environment, rule, tolerance=1e-6):
     found = SimpleNamespace(
         **numbers, numbers=numbers, seconds=seconds, rounds=root.play_rounds, game=game, depth=depth
     )
-    found.waves = (root.play_rounds - root.diameter - 4) // (2 * depth)  # without the rounds that settle
+    # Count the passes up and down the agents' spanning tree (waves), excluding the final settlement rounds.
+    found.waves = (root.play_rounds - root.diameter - 4) // (2 * depth)
     found.failed = [check.name for check in list_checks(found) if check.verdict == "fail"]
     return found
 
@@ -150,7 +154,9 @@ def random(arguments):
 
 
 def plain_admm(programs, upper, penalty):
-    """Yield the uses of textbook sharing ADMM. An iteration needs one wave."""
+    """Yield the agents' power schedules after each iteration of textbook ADMM for the sharing problem. Each
+    iteration corresponds to one pass up and down the agents' spanning tree.
+    """
     solvers = [prepare(program, penalty * np.eye(len(program.q))) for program in programs]
     uses, dual, shift = np.zeros((len(programs), len(programs[0].q))), 0.0, 0.0
     while True:
@@ -166,7 +172,9 @@ def plain_admm(programs, upper, penalty):
 
 
 def dual_subgradient(programs, upper, graph, step):
-    """Yield the uses of disropt's method. Metropolis averaging in this process takes the place of MPI."""
+    """Yield the agents' power schedules after each iteration of the disropt library's dual subgradient
+    method. Prices are averaged with Metropolis weights in this process, instead of over MPI.
+    """
     sys.modules["mpi4py"] = SimpleNamespace(MPI=None)
     from disropt.agents import Agent
     from disropt.algorithms import DualSubgradientMethod

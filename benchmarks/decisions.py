@@ -19,7 +19,9 @@ from vicinal.runner.commands import _decide
 
 
 def probabilistic_serial(utilities: np.ndarray, capacities: list[int]) -> np.ndarray:
-    """Return the chances if all agents consume their best remaining item at unit speed; ties go by index."""
+    """Return each agent's probability of getting each item under the probabilistic serial rule. All agents
+    consume their best remaining item at unit speed; ties go to the lowest index.
+    """
     left, chances, remaining = np.array(capacities, float), np.zeros_like(utilities), 1.0
     while remaining > 1e-9:
         best = np.where(left > 1e-12, utilities, -np.inf).argmax(axis=1)
@@ -44,7 +46,9 @@ def deferred_acceptance(first: np.ndarray, second: np.ndarray) -> np.ndarray:
 
 
 def compare(private: dict, result: vicinal.Result) -> dict:
-    """Return the statistics of both methods, with each agent's scores scaled to the range 0 to 1."""
+    """Return statistics of the agents' scores under APEX and under a classical method: probabilistic serial
+    for assignments, deferred acceptance for matchings. Each agent's scores are scaled to [0, 1].
+    """
     own = next(iter(private.values()))
     scaled = {i: (np.array(o["scores"]) - min(o["scores"])) / np.ptp(o["scores"]) for i, o in private.items()}
     found = {}
@@ -66,7 +70,9 @@ def compare(private: dict, result: vicinal.Result) -> dict:
 
 
 def write_random(folder: Path, decision: str, agents: int, seed: int) -> list[Path]:
-    """Write tables of random scores: for 5 alternatives, one item per agent, or two sides of this size."""
+    """Write CSV files of random scores and return their paths. A vote has 5 alternatives, an assignment has
+    one item per agent, and a matching has ``agents`` agents on each side.
+    """
     rng, width, paths = np.random.default_rng(seed), 5 if decision == "vote" else agents, []
     for rows, columns in ("ab", "ba")[: 2 if decision == "match" else 1]:
         lines = [["Name", *(f"{columns}{k}" for k in range(width))]]
@@ -77,7 +83,7 @@ def write_random(folder: Path, decision: str, agents: int, seed: int) -> list[Pa
 
 
 def main() -> None:
-    """Run one decision and print its figures as JSON."""
+    """Run one vote, assignment or matching, and print its measurements as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
     _decide.add_arguments(parser)
     chosen, start = parser.parse_args(), time.process_time()

@@ -40,7 +40,7 @@ def sync_seconds(count: int = 200) -> float:
 
 
 def main() -> None:
-    """Measure the settings alternately and print the medians."""
+    """Measure each value of ``recovery.durable`` in turn, and print the median speeds."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

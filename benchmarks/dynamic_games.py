@@ -1,4 +1,6 @@
-"""List the random dynamic games that ``unexpected = "keep"`` refuses, and retry them with ``"solved"``."""
+"""Find the random dynamic games for which the solver misses its tolerance with the setting ``unexpected =
+"keep"``, and retry them with ``unexpected = "solved"``.
+"""
 
 import sys
 
@@ -7,7 +9,9 @@ from vicinal.mechanisms.dynamic.solver import Solver
 
 
 def main() -> None:
-    """Solve the games numbered in the arguments, or all: 0-9 have constant types and 10-19 changing ones."""
+    """Solve the games whose numbers are on the command line, or all 20. The players' types are constant in
+    games 0-9, and change over time in games 10-19.
+    """
     for number in map(int, sys.argv[1:]) if sys.argv[1:] else range(20):
         game = drawn_game(number % 10, moving=number >= 10)
         for rule in ("keep", "solved"):

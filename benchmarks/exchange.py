@@ -36,7 +36,9 @@ def exchange(part: AgentConfig, resume: None = None) -> Generator[Say, Heard, Ex
 
 
 def in_arrays(parts: Mapping[str, AgentConfig], protocol: object) -> Block:
-    """Run ``exchange`` for all agents of a host, with one array row per agent and the same sum order."""
+    """Run the neighbour averaging of ``exchange`` for all agents of one process at once, with one array row
+    per agent. Numbers are added in the same order as in ``exchange``.
+    """
     edges = Edges({i: part.hears for i, part in parts.items()})
     x = np.array([np.full(NUMBERS, float(len(i))) for i in parts])
     places, shares = np.arange(x.size).reshape(x.shape)[edges.owner].ravel(), 1.0 + edges.sizes[:, None]

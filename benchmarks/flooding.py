@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
 PER_SECOND = 5000
-# The rounds before the flood starts, and the length of the trial run that measures rounds per second.
+# Malformed messages start in round FIRST. A trial run of TRIAL rounds measures the normal speed beforehand.
 FIRST, TRIAL = 200, 2000
 MALFORMED = (
     b"",
@@ -61,7 +61,9 @@ def resident(pid: int) -> float:
 
 
 async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
-    """Run neighbour exchange, optionally while a01 is flooded in the name of its neighbour a00."""
+    """Run the neighbour exchange benchmark. If ``flooded``, agent a01 also receives a stream of malformed
+    messages from the account of its neighbour a00.
+    """
     loaded = load_scenario(SCENARIO, PLAIN)
     parts = {i: replace(p, contract={"rounds": rounds}) for i, p in loaded.parts("flood").items()}
     made: dict[str, Any] = {}
@@ -117,7 +119,9 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
 
 
 async def flooded(seconds: float) -> dict[str, Any]:
-    """Flood one agent for the given time, and compare with the same run without the flood."""
+    """Send one agent malformed messages for about ``seconds``, and compare the run with an
+    undisturbed one.
+    """
     trial = await exchange(TRIAL, False)
     # Add a third to the estimated rounds, because machine speed drifts and start-up is slow.
     rounds = FIRST + int(1.33 * seconds * (TRIAL - FIRST) / trial["seconds"])

@@ -1,4 +1,6 @@
-"""Count the rounds of accelerated gossip to 1e-9, with an estimated and with the exact second eigenvalue."""
+"""Count the rounds that accelerated gossip averaging needs for an error of 1e-9. Compare agents that estimate
+the second eigenvalue of the weight matrix with agents that are given it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Scenarios, reference results and progress tracking shared by the fault benchmarks."""
+"""Scenarios, fault-free results for comparison, and progress tracking, shared by the fault benchmarks."""
 
 from __future__ import annotations
 
@@ -113,7 +113,9 @@ _calm: dict[tuple[str, ...], tuple[float, float]] = {}
 
 
 async def reference(*overrides: str, scenario: str = SCENARIO) -> dict[str, Any]:
-    """Return the cached ``facts`` of a fault-free run in virtual time."""
+    """Return the outcome of a fault-free run in virtual time, which runs with faults must reproduce. The
+    outcome is cached.
+    """
     key = (scenario, *overrides)
     if key not in _references:
         result = await play(ignore, ignore, *overrides, scenario=scenario, virtual=True)
@@ -122,7 +124,8 @@ async def reference(*overrides: str, scenario: str = SCENARIO) -> dict[str, Any]
 
 
 async def calm(*overrides: str, scenario: str = SCENARIO) -> tuple[float, float]:
-    """Return the cached seconds to the first round and to the end of a fault-free run over processes.
+    """Time a fault-free run with real processes. Return the seconds until its first round and until its end;
+    both are cached.
 
     Faults are spread over this interval, so that they hit running agents on any machine.
     """

@@ -108,7 +108,8 @@ class Machines:
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            time.sleep(0.01)  # a guard process may start new processes to clean up
+            # Wait and check again, because a surviving guard process may start new processes to clean up.
+            time.sleep(0.01)
 
     def _carry(self) -> None:
         """Forward packets between the machines until shutdown."""

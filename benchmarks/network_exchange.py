@@ -1,4 +1,5 @@
-"""Compare the rounds and traffic of flooded tables with those of a convergecast, on a single link.
+"""Compare the rounds and traffic of two ways for the users of one link to share their demands and prices:
+flooding every value, or summing the values along a tree (convergecast).
 
     python -m benchmarks.network_exchange [--mechanism unicast|linear] [--whole] [AGENTS ...]
 
@@ -24,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 STEPS = 5
-# Valuations for complete runs. The range is narrow, because the linear mechanism assumes (A2) that the
-# optimum is above every floor.
+# The utility weights for runs to convergence. Their range is narrow, because the linear mechanism assumes
+# that every agent's optimal amount is above its minimum demand (assumption A2).
 VALUATIONS = "[environment.valuations]\nw = { uniform = [3.0, 5.0] }\n"
 
 
@@ -55,7 +56,9 @@ def scenario(
 def measure(
     mechanism: str, agents: int, pattern: str, exchange: str
 ) -> tuple[int, int, int, dict[str, float]]:
-    """Return the rounds per exchange, the total messages and numbers sent, and the allocations."""
+    """Run ``STEPS`` iterations on one link. Return the rounds per exchange of demands and prices, the counts
+    of messages and of floats sent in those exchanges, and the allocations.
+    """
     words = numbers = 0
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:
@@ -90,7 +93,7 @@ def _numbers(told: Any) -> int:
 
 
 def main() -> None:
-    """Print a table."""
+    """Print a table of the rounds and traffic of flooding and of convergecast, for each number of agents."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("agents", nargs="*", type=int, default=[5, 20, 100])
     parser.add_argument("--mechanism", choices=("unicast", "linear"), default="unicast")

@@ -33,7 +33,8 @@ BUNDLED = (
     *("network-corn-5", "network-abilene-18", "network-nsfnet-24"),
     *("network-multicast-9", "network-wireless-8", "network-microgrid-7"),
 )
-# An unreachable tolerance, so that all steps are run, most of them far from convergence.
+# Stop each run after 12 iterations. The tolerance is unreachable, so all 12 run, most of them far from
+# convergence.
 CUT = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "record.every=0")
 RANDOM = tuple(
     f"{mechanism}, {graph}"
@@ -46,7 +47,7 @@ STORM = {"between": [0.0, 15.0], "lasts": [0.1, 2.0], "crash": 6, "pause": 4, "c
 
 @dataclass(slots=True)
 class Row:
-    """One row of the result table.
+    """The totals of faults and capacity violations over all runs of one scenario.
 
     Attributes:
         runs, rounds: the totals, excluding the rounds of abandoned epochs.
@@ -71,7 +72,9 @@ class Row:
 
 
 def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
-    """Return the agents' configurations for a bundled scenario or a seeded random one."""
+    """Return the agents' configurations for a scenario that ships with vicinal, or for a seeded
+    random one.
+    """
     if name in BUNDLED:
         return load_scenario(name, CUT).parts("overshoot")
     mechanism, _, topology = name.partition(", ")
@@ -102,13 +105,15 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     contracts = {i: contract_of(i, rules, part.utility) for i, part in parts.items()}
     worlds: list[Network] = []
     ledger = CapacityInUse(contracts, lambda: worlds[0].agents if worlds else {})
-    # Inject the state loss early. Once some agents have finished, the others cannot start a new epoch.
+    # Make one agent lose its state early in the run. That restarts the computation, which is impossible once
+    # some agents have finished.
     forgets = random.Random(seed).choice(sorted(parts))
     amnesia = {"kind": "amnesia", "at": 1.0, "agents": [forgets], "down": 0.5}
     faults = {**MESSAGES, "seed": seed, "storm": STORM, "event": [amnesia]}
     worlds.append(Network(parts, ledger.protocol, seed=seed, faults=faults))
     results = worlds[0].run()
-    # ``assert_equals_lockstep`` would run the instrumented protocol again and distort the measurements.
+    # Compare with a fault-free run by hand. ``assert_equals_lockstep`` would run the monitored protocol
+    # again, and so distort the measured capacity usage.
     hears = {i: part.hears for i, part in parts.items()}
     expected = lockstep.run({i: network(part) for i, part in parts.items()}, hears)
     assert results == expected.results, f"seed {seed}: other results than in lockstep"
@@ -116,7 +121,9 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
 
 
 def main() -> int:
-    """Print the table, and return 1 if any capacity was exceeded."""
+    """Run the scenarios under faults and print their peak loads. Return 1 if a capacity was
+    exceeded, else 0.
+    """
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

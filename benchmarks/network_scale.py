@@ -1,4 +1,5 @@
-"""Unicast on a backbone of 100 nodes: rounds, messages and CPU time for 50 to 500 flows, in virtual time.
+"""Measure the rounds, messages and CPU time of the unicast mechanism for 50 to 500 flows on a network of 100
+nodes. Runs use virtual time.
 
     python -m benchmarks.network_scale [FLOWS ...] [--rule proof]
 

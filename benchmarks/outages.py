@@ -66,7 +66,8 @@ def _clocks() -> Iterator[dict[str, float]]:
     real_init, real_begin = faults.Chaos.__init__, faults.Chaos.begin
 
     def init(self: Any, *how: Any) -> None:
-        clocks["launched"] = time.monotonic()  # only directory creation comes earlier in a launch
+        # This is nearly the start of the launch: only the creation of directories comes earlier.
+        clocks["launched"] = time.monotonic()
         real_init(self, *how)
 
     def begin(self: Any, *how: Any) -> None:
@@ -81,7 +82,9 @@ def _clocks() -> Iterator[dict[str, float]]:
 
 
 async def partition(lasts: float, k: int) -> dict[str, Any]:
-    """Split ``binary-tree-31`` in half for ``lasts`` seconds, in virtual time and over processes."""
+    """Partition a tree of 31 agents into two halves for ``lasts`` seconds, and measure the recovery. The
+    experiment runs once in virtual time and once with real processes.
+    """
     expected, rng = await reference(), random.Random(k)
 
     def cut(at: float) -> str:
@@ -105,7 +108,7 @@ async def partition(lasts: float, k: int) -> dict[str, Any]:
 
 
 async def down(k: int) -> dict[str, Any]:
-    """Kill one agent and pause another, and time how soon the progress display names each."""
+    """Kill one agent and pause another, and time how soon the progress display reports each as down."""
     first, _ = await calm()
     at = round(first + random.Random(k).uniform(0.5, 1.5), 3)
     screen = Progress(Console(file=io.StringIO()), AGENTS, quiet=True)

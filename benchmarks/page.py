@@ -48,7 +48,7 @@ FLAGS += ["--disable-background-networking", "--disable-component-update"]
 
 @dataclass
 class Phase:
-    """One measured interval under a fixed condition.
+    """The measurements of one time interval with no web page, with an event reader, or with a browser.
 
     Attributes:
         kind: the condition: OFF, READER or BROWSER.
@@ -146,7 +146,9 @@ def read_events(url: str, stop: threading.Event, phase: Phase) -> None:
 
 
 def alternate(run_dir: Path, seconds: float, times: int, kinds: list[str]) -> list[Phase]:
-    """Measure each condition in turn for the given time, ``times`` times over."""
+    """Measure a running job under each condition in ``kinds`` (no page, event reader or browser) for
+    ``seconds``. Repeat the whole cycle ``times`` times.
+    """
     phases = []
     for _ in range(times):
         for kind in kinds:
@@ -221,7 +223,8 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
             part: statistics.median(phase.cpu[part] / (phase.end - phase.begin) for phase in own)
             for part in ("server", "browser")
         }
-        # Compare adjacent phases, which see similar background load.
+        # Compare each interval with the no-page interval of the same cycle, which had similar background
+        # load.
         ratios = [b / a for a, b in zip(rates[OFF], rates[kind], strict=True)]
         line = f"  {kind:26} {median:7.1f} rounds/s ({100 * (median / base - 1):+.1f} %, "
         line += f"median of pairs {100 * (statistics.median(ratios) - 1):+.1f} %)"
@@ -234,7 +237,7 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
 
 
 def opening(rounds: int, times: int) -> None:
-    """Print the time needed to serve and display a long record."""
+    """Print how long the web page takes to serve and to display a recorded run of ``rounds`` rounds."""
     with tempfile.TemporaryDirectory() as folder:
         run_dir = Path(folder) / "run"
         run(

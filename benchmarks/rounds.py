@@ -1,4 +1,5 @@
-"""Rounds per second and CPU per delivered message of neighbour exchange over a real broker.
+"""Measure the rounds per second and the CPU time per message of agents that exchange vectors with their
+neighbours over a real broker.
 
 python -m benchmarks.rounds [--graph tree|er] [--hosts H] [--connections agent|host] [--durable D]
 """
@@ -28,7 +29,9 @@ _TICK = os.sysconf("SC_CLK_TCK")
 
 @dataclass
 class Meter:
-    """A sampler of (time, slowest round, agents' CPU seconds, broker's CPU seconds) during a run."""
+    """Takes periodic samples during a run. Each holds the time, the slowest agent's round, and the CPU
+    seconds of the agents and of the broker.
+    """
 
     agents: int
     rounds: dict[str, int] = field(default_factory=dict)
@@ -49,7 +52,9 @@ class Meter:
 
 
 def _processes() -> tuple[list[int], list[int]]:
-    """Return the process ids of the hosts and of the broker among this process's descendants."""
+    """Return the ids of the processes that run agents, and of the broker, among this process's
+    descendants.
+    """
     parents: dict[int, list[int]] = {}
     names: dict[int, str] = {}
     for entry in Path("/proc").iterdir():
@@ -87,7 +92,9 @@ def _resident(pid: int) -> float:
 def measure(
     graph: str, hosts: int | None, connections: str, rounds: int, sets: list[str], *, arrays: bool = False
 ) -> dict[str, float]:
-    """Run the exchange once and return its measurements. Use the median of several runs."""
+    """Run the neighbour exchange benchmark once, and return its speed, CPU and memory figures. Callers should
+    take the median of several runs.
+    """
     loaded = load_scenario(SCENARIOS[graph], [f"broker.connections={connections}", "record.every=0", *sets])
     parts = {
         agent: replace(part, contract={"rounds": rounds}) for agent, part in loaded.parts("bench").items()
@@ -122,7 +129,7 @@ def measure(
 
 
 def main() -> None:
-    """Measure and print medians."""
+    """Run the neighbour exchange benchmark several times, and print the median measurements as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--graph", choices=SCENARIOS, default="tree")
     parser.add_argument("--hosts", type=int)

@@ -77,7 +77,9 @@ class Usage:
 
 
 def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], float, Usage, int]:
-    """Run once, and return the result, the total wall time, the resource usage and the process id."""
+    """Run the scenario with ``n`` agents in a subprocess. Return its result, the wall time, the resource
+    usage and the process id.
+    """
     with tempfile.TemporaryDirectory() as directory:
         command = [
             *(sys.executable, "-m", "vicinal.runner.commands.cli", "run", SCENARIO, "--json", "--quiet"),
@@ -107,14 +109,14 @@ def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], flo
 
 
 def over_broker(sizes: list[int], tree: str) -> None:
-    """Measure each size with two hosts over the embedded broker."""
+    """Measure a run for each number of agents, using two agent processes and the embedded broker."""
     print("\nover the embedded broker, 2 hosts, a connection each")
     _head("hosts MiB", "KiB per agent", "broker MiB", "hosts CPU s", "broker CPU s", "retransmitted")
     before = None
     for n in sizes:
         result, seconds, usage, pid = measured(n, tree, ["--hosts", "2", "--set", "broker.connections=host"])
         servers = [p for p in usage.peak if usage.name[p] == "nats-server"]
-        # The fork server is a child of the runner, and the hosts are its children.
+        # The processes that run agents (hosts) are children of the fork server, a child of the runner.
         hosts = [
             p
             for p in usage.peak
@@ -129,7 +131,8 @@ def over_broker(sizes: list[int], tree: str) -> None:
             result,
             cost / (before or cost),
             f"{host_kib / 1024:.0f}",
-            # Pages shared by a fork are counted twice, so this figure is meaningless for few agents.
+            # Omit the memory per agent in small runs, where pages that forked processes share, and so count
+            # twice, make it meaningless.
             f"{(host_kib - len(hosts) * fork_server) / n:.1f}" if n >= 1000 else "-",
             f"{sum(usage.peak[p] for p in servers) / 1024:.0f}",
             f"{sum(usage.cpu[p] for p in hosts):.1f}",
@@ -140,7 +143,7 @@ def over_broker(sizes: list[int], tree: str) -> None:
 
 
 def in_lockstep(sizes: list[int], tree: str) -> None:
-    """Measure each size in lockstep, in one process without a network."""
+    """Measure a run for each number of agents in lockstep, that is, in one process without a network."""
     print("\nin lockstep")
     _head("MiB", "KiB per agent", "CPU s", "us/agent-round")
     before = base = None

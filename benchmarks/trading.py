@@ -61,7 +61,9 @@ HOW = {
 
 
 def loaded(network: str, rho: float, how: Mapping[str, Any], rounds: int) -> LoadedScenario:
-    """Load the scenario with a stopping tolerance far below the measured accuracy."""
+    """Load a trading-post scenario for the named network. Its stopping tolerance is so tight that agents do
+    not stop before reaching the accuracy that the benchmark measures.
+    """
     environment = {"kind": "bandwidth", "opening": 7, **NETWORKS[network]}
     mechanism = {"name": "trading-post", "rho": rho, **how}
     return load_scenario(
@@ -83,11 +85,13 @@ def _toml(value: Any) -> str:
 
 
 class Near(Exception):
-    """Raised to end a run once all amounts are within the accuracy."""
+    """Raised to end a run once every agent's allocation is close enough to the optimum."""
 
 
 def rounds_to(scenario: LoadedScenario, accuracy: float) -> int | None:
-    """Return the first bidding round with all amounts within ``accuracy``. Opening bids are round 0."""
+    """Return the first bidding round in which every allocation is within a relative ``accuracy`` of the
+    optimum, or None if there is none. Opening bids are round 0.
+    """
     best = scenario.environment.optimum(scenario.game())
     assert best is not None
     count = -1
@@ -110,7 +114,9 @@ def rounds_to(scenario: LoadedScenario, accuracy: float) -> int | None:
 
 
 def scale(agents: int) -> str:
-    """Run a network with 0.3 links per agent to 1e-4, and return a table row of its cost."""
+    """Run a random network with 0.3 links per agent to an accuracy of 1e-4. Return a table row with its
+    rounds, CPU time and memory.
+    """
     drawn = [f"environment.draw.agents={agents}", f"environment.draw.links={3 * agents // 10}"]
     scenario = load_scenario("trading-links-1000", drawn)
     parts = scenario.parts("benchmark")

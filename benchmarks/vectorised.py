@@ -1,4 +1,5 @@
-"""Independent NumPy versions of three consensus primitives, which count rounds for many loss patterns.
+"""Independent NumPy versions of minimum consensus, ratio consensus and flow updating. They count the rounds
+to convergence for many random patterns of message loss at once.
 
 They follow the formulas and share no code with ``vicinal.node.consensus``. ``tests/consensus/test_rounds.py``
 checks that both agree under the same losses. A grid of 1,024 agents takes seconds here instead of minutes.
@@ -17,7 +18,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 Array = NDArray[Any]
-# Takes a count and returns that many uniform numbers in [0, 1) per loss pattern, shape (draws, count).
+# A source of random numbers for message loss. Given a count, it returns that many uniform numbers in [0, 1)
+# for each simulated run, with shape (draws, count).
 Draw = Callable[[int], Array]
 
 
@@ -55,7 +57,9 @@ class Wiring:
 
 
 def _sum(start: Array, terms: Array) -> Array:
-    """Add the terms to ``start`` in slot order."""
+    """Add each agent's per-neighbour terms to ``start`` in order of neighbour id, as the real
+    protocols do.
+    """
     total = start
     for slot in range(terms.shape[2]):
         total = total + terms[:, :, slot]
@@ -63,13 +67,13 @@ def _sum(start: Array, terms: Array) -> Array:
 
 
 class _Rounds:
-    """The first round in which each loss pattern converged."""
+    """Records the round in which each of several simulated runs, with different message losses, converged."""
 
     def __init__(self, draws: int) -> None:
         self.found = np.zeros(draws, int)
 
     def note(self, round_: int, done: Array) -> bool:
-        """Record the patterns that have converged in this round, and return whether all have."""
+        """Record which simulated runs have converged by this round, and return whether all of them have."""
         self.found[(self.found == 0) & done] = round_
         return bool(self.found.all())
 
@@ -95,12 +99,16 @@ def ratio(
     tolerance: float = 1e-9,
     limit: int = 60_000,
 ) -> Array:
-    """Return the rounds of ratio consensus until every y / z is within the tolerance of the mean."""
+    """Return the rounds of ratio consensus until every agent's estimate is within ``tolerance`` of
+    the mean.
+    """
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     y, z = np.tile(x, (draws, 1)), np.ones((draws, len(x)))
-    # The sent running sums S and T, which are equal on all links of an agent.
+    # The running totals of value and weight that each agent has sent. They are the same for all its
+    # neighbours.
     offered, weights = np.zeros_like(y), np.zeros_like(z)
-    had, had_weights = np.zeros(shape), np.zeros(shape)  # the received running sums RS and RT
+    # The running totals of value and weight last received from each neighbour.
+    had, had_weights = np.zeros(shape), np.zeros(shape)
     for round_ in range(1, limit):
         a, b = y / (1 + wiring.degree), z / (1 + wiring.degree)
         offered, weights = offered + a, weights + b
@@ -124,7 +132,9 @@ def flow(
     tolerance: float = 1e-9,
     limit: int = 60_000,
 ) -> Array:
-    """Return the rounds of flow updating until every input minus its flows is within the tolerance."""
+    """Return the rounds of flow updating until every agent's estimate (its input minus its flows) is within
+    ``tolerance`` of the mean.
+    """
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     flows, estimates = np.zeros(shape), np.zeros(shape)
     known, own = np.zeros(shape, bool), np.tile(x, (draws, 1))

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 HERE = Path(__file__).parent
 PLACE = Path(sys.prefix) / "peers"
 ROUNDS = 600
-# One thread each: 31 processes have two cores, and the arrays are small.
+# Limit NumPy to one thread per process, because 31 processes share two cores and the arrays are small.
 _ALONE = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
 
 Figures = dict[str, float]
@@ -62,7 +62,7 @@ def peer(name: str, *arguments: object) -> Figures:
 
 
 def mango() -> Figures:
-    """Measure mango with two processes."""
+    """Run the benchmark in the mango-agents framework with two processes, and return its measurements."""
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         ports = [one.getsockname()[1], other.getsockname()[1]]
     return peer("mango", *ports)
@@ -99,7 +99,7 @@ PAIRS = {
 
 
 def ratio(above: list[Figures], below: list[Figures], column: str) -> str:
-    """Format the median ratio of a measurement over all repetitions."""
+    """Return the median ratio of one measurement between paired runs in ``above`` and ``below``, as text."""
     return f"{statistics.median(a[column] / b[column] for a, b in zip(above, below, strict=True)):.2f}"
 
 

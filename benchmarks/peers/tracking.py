@@ -31,7 +31,9 @@ def draw_data() -> tuple[Any, Any]:
 
 
 def timed(config: Any) -> Any:
-    """Run the documented example, and append its seconds to the model."""
+    """Run one agent of the gradient tracking example from the docs. Return its fitted coefficients, followed
+    by the seconds that it took.
+    """
     import runpy
 
     from vicinal.mechanisms import Say
@@ -45,7 +47,9 @@ def timed(config: Any) -> Any:
 
 
 def run_rank() -> None:
-    """Run one disropt agent, with the example's NumPy gradient in place of its slower automatic one."""
+    """Run one disropt agent in this MPI process. It uses the same NumPy gradient as the vicinal example,
+    because disropt's automatic gradient is slower.
+    """
     from importlib import import_module
 
     agents, algorithms, functions, problems = (
@@ -72,7 +76,9 @@ def run_rank() -> None:
 
 
 def compare(peer: Path) -> None:
-    """Print each system's speed, and its distance from the central fit."""
+    """Print the rounds per second of vicinal and disropt, and how far their fitted models are from a
+    centrally computed one.
+    """
     import networkx as nx
     from scipy.optimize import root
 

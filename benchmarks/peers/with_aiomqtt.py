@@ -1,4 +1,4 @@
-"""The benchmark with one bare aiomqtt client per agent.
+"""The neighbour averaging benchmark, implemented with one plain aiomqtt client per agent.
 
 Arguments: ``ROUNDS``, then the broker's ``HOST PORT USER PASSWORD PID``. In each round, an agent publishes
 one binary message on a topic to which its neighbours subscribe.
@@ -37,8 +37,8 @@ async def play(me: int, rounds: int, host: str, port: int, user: str, password: 
         await asyncio.sleep(TIMELESS)
 
 
-# Seconds to stay connected after finishing, since neighbours may still need that. The launcher kills the
-# process earlier.
+# The seconds for which an agent stays connected after finishing, because its neighbours may not have finished
+# yet. The launcher kills the process before this time is up.
 TIMELESS = 600.0
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The benchmark in mango-agents, with one TCP container per process.
+"""The neighbour averaging benchmark in the mango-agents framework, with one TCP container per process.
 
 Arguments: ``ROUNDS``, then one free port per process. Agents are assigned round-robin, and messages within a
 process bypass the network.

@@ -1,4 +1,6 @@
-"""The benchmark in osBrain, with one process per agent and ZeroMQ PUB/SUB. Argument: ``ROUNDS``."""
+"""The neighbour averaging benchmark in the osBrain framework, with one process per agent and ZeroMQ PUB/SUB.
+The only command-line argument is the number of rounds.
+"""
 
 from __future__ import annotations
 

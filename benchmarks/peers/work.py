@@ -57,7 +57,9 @@ class Node:
         self._started = False
 
     def start(self) -> Words:
-        """Return the first message, and later ones if the neighbours' messages have already arrived."""
+        """Start the agent and return the messages to send. These are its message for round 0, and those for
+        later rounds if its neighbours' messages have already arrived.
+        """
         self._started = True
         return [(0, self._x), *self._advance()]
 
@@ -129,7 +131,8 @@ def ready() -> None:
 def launch(
     play: Callable[[int], None], processes: Iterable[int], all_ready: Callable[[], None] = lambda: None
 ) -> list[dict[str, Any]]:
-    """Fork one process per number. In each, ``play`` must call ``ready`` and print its results as JSON.
+    """Fork a process that calls ``play(k)`` for each k in ``processes``, and collect their results. ``play``
+    must call ``ready``, and then print its results as JSON.
 
     The processes share the imported modules. They are killed once each has printed an empty line.
     """

@@ -13,9 +13,11 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Results
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# A field whose numbers are all below this fraction of the outcome's largest number holds rounding errors.
+# A result field is treated as rounding noise if all its numbers are below this fraction of the largest number
+# in the outcome.
 _NEGLIGIBLE = 1e-6
-# These fields describe the communication. They are bounded and compared between agents, but not recomputed.
+# These result fields describe communication, so they are not altered by default. ``vicinal check`` bounds
+# them and compares them between agents, but does not recompute them.
 _COUNTS = frozenset({"diameter", "play_rounds"})
 
 _Keys = tuple[str | int, ...]
@@ -76,7 +78,7 @@ def undetected_alterations(
 
 
 def _first_failure(evidence: RecordedRun) -> str | None:
-    """Return why ``vicinal check`` rejects the agents' reports, or None if it accepts them."""
+    """Return why ``vicinal check`` rejects the agents' recorded results, or None if it accepts them."""
     from vicinal.runner.commands.check._consistency import check_accounts
     from vicinal.runner.commands.check.judging import _account_lines
     from vicinal.runner.errors import UserError
@@ -120,8 +122,8 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
             for agent, value in entries[keys].items()
             if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
         }
-        # Checks often read a shared value from the first agent only, so one alteration targets the last
-        # agent.
+        # Apply each change to all agents, and also to a single one. The shift targets the last agent, because
+        # checks often read a shared value from the first agent only.
         for values, pick in ((shifted, max), (zeroed, min)):
             if values:
                 yield Alteration(keys, values)

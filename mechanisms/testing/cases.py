@@ -1,4 +1,6 @@
-"""Run a problem with a known answer in several units, and compare answers, verdicts and rounds."""
+"""Run a problem with a known answer in several units of amount and money. Check that the allocation, the
+results of the checks and the number of rounds do not depend on the units.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.overrides import Overrides
 
-# Rounding can change a line search or the last step, so rounds may differ by this factor between units.
+# The same problem may take up to this many times more rounds in other units, because rounding can change a
+# line search or the last step.
 _ROUNDS_FACTOR = 1.5
 
 
@@ -45,7 +48,8 @@ class Case:
 
 
 def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
-    """Run a case in lockstep in each of its units, and run ``vicinal check`` on each record.
+    """Run a problem with a known answer in each of its units of amount and money, without a network. Compare
+    each outcome with the answer, and run ``vicinal check`` on it.
 
     Args:
         overrides: changes to the scenario, as for ``vicinal.run``; for example another ``mechanism.name``.
@@ -86,7 +90,8 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         runs.append(_Run(units, taxes, verdicts, result.rounds))
     for other in runs[1:]:
         _compare(runs[0], other, worst)
-    # The first finding always applies. The next two need one finished run, and the last three need two.
+    # Skip the checks for which too few runs finished. "run passes" always applies, the next two checks need
+    # one finished run, and the three comparisons between units need two.
     checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]
     findings = (
         worst[name].finding(name, limit) if name in checked else Finding(name, None, limit, "too few runs")

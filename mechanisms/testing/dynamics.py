@@ -32,11 +32,12 @@ if TYPE_CHECKING:
 
 Said = dict["AgentId", "Matrix"]
 
-# Message shapes of the agent and two neighbours. They differ from one another, as they do on a tree.
+# The array shapes of the test messages of an agent and its two neighbours. They differ on purpose, as real
+# message shapes do on a tree.
 _SHAPES = {OWN: (2, 2), "n01": (4, 2), "n02": (3, 2)}
 _BURN_IN = 7
-# The fraction of an old belief, or of the distance to the Nash message, that may remain at the end.
-# Fictitious play, the slowest bundled dynamic, keeps 7/407 after 400 rounds.
+# At the end of a check, at most this fraction of an outdated belief, or of the initial distance to the
+# equilibrium, may remain. Fictitious play, the slowest built-in learning rule, keeps 7/407 after 400 rounds.
 _LEFT = 0.05
 
 
@@ -54,7 +55,9 @@ def _same(one: Mapping[AgentId, Matrix], other: Mapping[AgentId, Matrix]) -> boo
 
 
 def _beliefs(learning: Learning, history: list[Said]) -> list[Said]:
-    """Return the beliefs after each round, copied because a dynamic may return its internal state."""
+    """Feed the messages in ``history`` to a learning rule, and return its beliefs after each round. They are
+    copied, because the rule may return its internal state.
+    """
     return [_copied(learning.update(_copied(said))) for said in history]
 
 
@@ -77,7 +80,9 @@ def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
-    """Check that two instances form identical beliefs from the same messages, while a third one runs."""
+    """Check that two instances of a learning rule form identical beliefs from the same messages. A third
+    instance processes other messages meanwhile, to expose shared state.
+    """
     worst, history = WorstCase(), _draws(seed, _BURN_IN)
     expected = _beliefs(make(), history)
     one, other = make(), make()
@@ -90,7 +95,7 @@ def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def untouched(make: Callable[[], Learning], seed: int) -> Finding:
-    """Check that the dynamic never modifies received messages, even in later rounds."""
+    """Check that the learning rule never modifies received messages, even in later rounds."""
     worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     handed = [_copied(said) for said in history]
     for said in handed:
@@ -102,7 +107,9 @@ def untouched(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
-    """Check along 300 directions that each belief lies in the convex hull of the sender's messages."""
+    """Check that the belief about each agent lies in the convex hull of the messages received from it. The
+    check compares projections onto the axes and 300 random directions.
+    """
     worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     rng = np.random.default_rng([seed, 6])
     for k, said in enumerate(history):
@@ -137,7 +144,9 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
 
 
 def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """Check that ``spread`` bounds the error of later beliefs if an agent repeats its last message."""
+    """Check the learning rule's ``spread`` method. If an agent keeps repeating its last message, no later
+    belief about it may differ from that message by more than ``spread`` reported.
+    """
     worst, history = WorstCase(), _draws(seed, 2 * _BURN_IN)
     for k in range(1, len(history) + 1):
         learning = make()
@@ -158,7 +167,9 @@ def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Findi
 
 
 def restores(make: Callable[[], Learning], seed: int) -> Finding:
-    """Check that the state is serialisable, and that a restored instance continues bit for bit."""
+    """Check that a learning rule's state is serialisable, and that an instance restored from it forms
+    bit-identical beliefs.
+    """
     worst, history = WorstCase(), _draws(seed, 3 * _BURN_IN)
     expected = _beliefs(make(), history)
     learning = make()
@@ -176,7 +187,7 @@ def restores(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Finding:
-    """Check that best responses to the dynamic's beliefs approach the Nash message."""
+    """Check that agents approach the Nash equilibrium if they best respond to the learning rule's beliefs."""
     assert play.nash is not None
     learnings = {i: make() for i in play.agents}
     profile = play.opening()
@@ -197,7 +208,9 @@ def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Find
 
 
 def _three_agents(hears: Hears, utilities: Mapping[AgentId, Utility]) -> dict[AgentId, Contract[Any]]:
-    """Build private-goods contracts with delta = (N-1) a for equal curvatures 1/a; errors halve per round."""
+    """Build the default private-goods mechanism for the convergence check. All utilities must have the same
+    curvature 1/a; the parameter delta = (N-1) a then halves errors in each round.
+    """
     routes = samples.routes(hears)
     a = 1.0 / float(next(iter(utilities.values())).curvature[0][0])
     return {

@@ -1,4 +1,4 @@
-"""Find a Nash message, that is, a profile of messages that is its own best response."""
+"""Find a Nash equilibrium of a mechanism: one message per agent, each a best response to the others."""
 
 from __future__ import annotations
 
@@ -12,18 +12,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.numbers import Matrix
 
-# The rounds of best response before and after Newton's method is tried, and the size limit for a Jacobian.
+# The search plays up to _FIRST rounds of best responses, then tries Newton's method, then plays up to _LAST
+# more rounds. No Jacobian is computed if all messages together have more than _JACOBIAN numbers.
 _FIRST, _LAST, _JACOBIAN = 50, 5_000, 1500
 
 
 def residual(instance: Instance, profile: Profile) -> float:
-    """Return the largest |best response - message|, relative to the size of the profile (at least 1)."""
+    """Return the largest difference between any agent's message and its best response. It is divided by the
+    largest magnitude in the messages, or by 1 if that is larger.
+    """
     off = flat(instance.replies(profile)) - flat(profile)
     return float(np.abs(off).max()) / max(1.0, largest(profile))
 
 
 def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
-    """Find a profile with a residual of at most ``accuracy``, or 1e-9 if rounding prevents that.
+    """Find Nash equilibrium messages for all agents. They differ from the best responses by a relative error
+    of at most ``accuracy``, or 1e-9 if rounding prevents that.
 
     This iterates best responses, and switches to Newton's method if they do not converge quickly.
 
@@ -44,7 +48,9 @@ def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | No
 
 
 def jacobian(instance: Instance, profile: Profile) -> Matrix | None:
-    """Return the forward-difference Jacobian of the joint best response; None above 1500 entries."""
+    """Return the Jacobian of all agents' best responses with respect to all messages, by forward differences.
+    Return None if the messages hold more than 1500 numbers in total.
+    """
     at, step = flat(profile), 1e-4 * max(1.0, largest(profile))
     if at.size > _JACOBIAN:
         return None

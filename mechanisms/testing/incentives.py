@@ -19,12 +19,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
 
-# The tolerance for gains, relative to the size of the terms in a payoff. It is far above rounding error, and
-# far below the effect of a wrong sign, factor or term.
+# The largest gain from deviating that still passes, relative to the size of the terms in the payoff. It is
+# far above rounding error, and far below the effect of a wrong sign, factor or term in a tax.
 GAIN = 1e-9
-# The tolerance for residuals. The Nash solver stops at 1e-12, and a contract may amplify that error.
+# The largest relative difference between an equilibrium message and the best response that still passes. The
+# equilibrium solver stops at 1e-12, and a mechanism may amplify that error.
 REST = 1e-9
-# The least concave direction is computed from the full Hessian only for messages up to this size.
+# For messages with at most this many numbers, the concavity check also computes the payoff's Hessian and
+# tests its least concave direction.
 _SMALL = 40
 
 
@@ -50,7 +52,9 @@ def concave(instance: Instance) -> Finding:
 
 
 def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Matrix]]:
-    """Yield (midpoint, half-vector) of test segments: axis-aligned, random, and least concave."""
+    """Yield line segments of messages along which to test the payoff's concavity, as (midpoint, offset to one
+    end). They follow each axis, random directions and, for small messages, the least concave direction.
+    """
     rng, size = search.rng, search.instance.size
     for cell in np.ndindex(message.shape):
         half = np.zeros(message.shape)
@@ -86,7 +90,9 @@ def best_response(instance: Instance) -> Finding:
 
 
 def fixed_point(instance: Instance) -> Finding:
-    """Check that each agent's best response to the Nash message is its own Nash message."""
+    """Check that each agent's equilibrium message is its best response to the others' equilibrium
+    messages.
+    """
     if instance.nash is None:
         return Finding("fixed point", float("nan"), REST, instance.found)
     worst = WorstCase()
@@ -101,7 +107,7 @@ def _farthest(instance: Instance, profile: Profile) -> str:
 
 
 def no_deviation(instance: Instance) -> Finding:
-    """Check that no agent gains by deviating from the Nash message."""
+    """Check that no agent gains by changing its message at the Nash equilibrium."""
     assert instance.nash is not None
     worst = WorstCase()
     for i in instance.some:
@@ -111,7 +117,9 @@ def no_deviation(instance: Instance) -> Finding:
 
 
 def contracts(instance: Instance) -> Finding:
-    """Check that one round of best responses shrinks distances between profiles by the claimed factor."""
+    """Check that best responses are a contraction. One round of them must shrink the distance between two
+    sets of all agents' messages by the factor that the mechanism claims.
+    """
     claim = instance.contraction
     assert claim is not None
     if not claim.bound < 1:
@@ -134,7 +142,10 @@ def contracts(instance: Instance) -> Finding:
 def _steps(
     instance: Instance, claim: Contraction, profile: Profile, salt: int
 ) -> Iterator[tuple[str, dict[AgentId, Matrix]]]:
-    """Yield perturbations of a profile: random ones, and the worst case for each entry of the response."""
+    """Yield changes to the agents' messages with which to test contraction, each with a description. Random
+    changes come first. They may be followed, for each number in the best responses, by the change that moves
+    that number the most.
+    """
     rng = np.random.default_rng([instance.seed, 4, salt])
     weights = {i: claim.scale(i, message)[:, None] for i, message in profile.items()}
     for k in range(30):
@@ -144,7 +155,8 @@ def _steps(
             "a random direction",
             {i: np.sign(s) * size * weights[i] if k % 2 else s for i, s in step.items()},
         )
-    # Compute only one Jacobian. It is expensive, and constant for quadratic utilities.
+    # Compute the Jacobian only for the first sample of messages (salt 130). It is expensive, and it is
+    # constant for quadratic utilities.
     slopes = jacobian(instance, profile) if salt == 130 else None
     if slopes is None:
         return
@@ -159,11 +171,14 @@ def _steps(
 
 
 def _steepest(slopes: Matrix, k: int, goods: int, scale: Vector, block: bool) -> Vector:
-    """Return the perturbation of unit weighted norm that changes entry k of the response the most."""
+    """Return the change of messages, of weighted norm 1, that moves entry k of the agents' flattened best
+    responses the most. ``slopes`` is the Jacobian of those responses.
+    """
     if not block:
         return np.where(slopes[k] < 0, -1.0, 1.0)
-    # Use alternating maximisation for the block norm. For a fixed u, u . sum_b J_b d_b is largest with each
-    # d_b along J_b' u. Then u is set along the resulting sum.
+    # With a Euclidean norm per message row, maximise by alternating two steps. For a fixed output direction
+    # u, the best change of row b is along J_b' u, where J_b is that row's block of the Jacobian. Then u is
+    # set to the direction of the resulting output.
     first = k - k % goods
     blocks = (slopes[first : first + goods] * scale).reshape(goods, -1, goods)
     direction = np.eye(goods)[k % goods]

@@ -1,4 +1,6 @@
-"""A test instance of a mechanism: all agents' contracts, with helpers to evaluate them."""
+"""A problem on which to test a mechanism. It holds every agent's allocation and tax rule (its contract), with
+helpers to evaluate them.
+"""
 
 from __future__ import annotations
 
@@ -106,11 +108,14 @@ class Instance:
 
     @property
     def size(self) -> float:
-        """The largest magnitude in the Nash message, at least 1; 10 if there is no Nash message."""
+        """The scale of test messages: the largest magnitude in the equilibrium messages, but at least 1. It
+        is 10 if no equilibrium is known.
+        """
         return 10.0 if self.nash is None else max(1.0, largest(self.nash))
 
     def random(self, salt: int, scale: float = 1.0) -> dict[AgentId, Matrix]:
-        """Sample a message for every agent, with mean 0 and ``scale`` times the size of the Nash message.
+        """Sample a random message for every agent. By default its entries are normal with mean 0, and their
+        standard deviation is ``scale`` times the size of the equilibrium messages.
 
         Raises:
             ValueError: if a neighbour rejects a sampled message, in which case ``draw`` is needed.
@@ -133,19 +138,21 @@ class Instance:
         return all(self.contracts[j].accepts(message, agent) for j in self.listeners(agent))
 
     def view(self, agent: AgentId, profile: Profile) -> Any:
-        """Return the view that an agent's contract derives from its neighbours' messages."""
+        """Return the data that an agent extracts from its neighbours' messages to compute its response and
+        tax.
+        """
         return self.contracts[agent].view(TrackedMessages(profile, self.hears[agent]))
 
     def reply(self, agent: AgentId, profile: Profile) -> Matrix:
-        """Return an agent's best response to a profile."""
+        """Return an agent's best response to the other agents' messages in ``profile``."""
         return self.contracts[agent].best_response(self.view(agent, profile))
 
     def replies(self, profile: Profile) -> dict[AgentId, Matrix]:
-        """Return every agent's best response to a profile."""
+        """Return every agent's best response to the other agents' messages in ``profile``."""
         return {i: self.reply(i, profile) for i in self.agents}
 
     def outcome(self, agent: AgentId, profile: Profile) -> Outcome:
-        """Return an agent's allocation, price and tax at a profile."""
+        """Return an agent's allocation, price and tax if the agents send the messages in ``profile``."""
         return self.contracts[agent].outcome(profile[agent].copy(), self.view(agent, profile))
 
     def utility(self, agent: AgentId, outcome: Outcome) -> float:
@@ -154,12 +161,12 @@ class Instance:
 
 
 def largest(profile: Profile) -> float:
-    """Return the largest absolute value in a profile."""
+    """Return the largest absolute value in any agent's message."""
     return max((float(np.abs(m).max()) for m in profile.values() if m.size), default=0.0)
 
 
 def flat(profile: Profile) -> Vector:
-    """Flatten a profile into one vector, in order of agent id."""
+    """Concatenate all agents' messages into one vector, in order of agent id."""
     return np.concatenate([profile[i].ravel() for i in sorted(profile)])
 
 

@@ -20,12 +20,15 @@ LAW = "checks of words answer"
 ROUNDS = 150
 # Only this many leading elements of a tuple are mutated.
 PIECES = 8
-# Replacement values: one of each type that a message can carry, plus some extreme values.
+# The values that the fuzzer substitutes into messages: one of each type that a message can carry, plus some
+# extreme values.
 ODD: tuple[Any, ...] = (None, True, -1, 2**63, -1.0, 0.0, 1e308, "", "?" * 65, b"", (), {}, np.zeros(2))
 
 
 def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
-    """Check that no ``accepts`` raises, which would let a neighbour crash an agent with one message."""
+    """Check that no message validator (``accepts``) raises on malformed input. If one did, a neighbour could
+    crash an agent with a single message.
+    """
     worst = WorstCase()
     for where, accepts, word, src in _words(parts):
         for wrong in changed(word):
@@ -37,7 +40,9 @@ def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
 
 
 def _words(parts: Mapping[AgentId, AgentConfig]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
-    """Yield (location, validator, body, sender) for the first message of each kind and structure."""
+    """Run the agents, and yield the first message of each kind and structure as a sample to mutate. Each item
+    is (where it was received, the receiver's validator, the message body, the sender).
+    """
     hears = {i: part.in_neighbours for i, part in parts.items()}
     block = one_by_one({i: protocol_of(part) for i, part in parts.items()}, hears)
     spoken, seen = next(block), set()

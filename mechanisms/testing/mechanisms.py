@@ -1,4 +1,6 @@
-"""Conformance checks for mechanisms that are defined by contracts."""
+"""Conformance checks for mechanisms that are written as a ``Contract``: a class that gives one agent's
+allocation, tax and best response.
+"""
 
 from __future__ import annotations
 

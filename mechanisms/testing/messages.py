@@ -1,4 +1,6 @@
-"""Conformance checks on how a contract reads, produces and validates messages."""
+"""Conformance checks on how an agent's part of a mechanism (its contract) reads, produces and validates
+messages.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def everything(instance: Instance, agent: AgentId, profile: Profile) -> tuple[Any, Any]:
-    """Return an agent's best response and outcome at a profile."""
+    """Return an agent's best response, and its allocation, price and tax, given all agents' messages."""
     return instance.reply(agent, profile), instance.outcome(agent, profile)
 
 
@@ -28,11 +30,14 @@ def _equal(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
 
 
 def deterministic(instance: Instance) -> Finding:
-    """Check that equal messages give identical results on repeated calls and with a rebuilt contract."""
+    """Check that an agent computes identical results from the same messages, both on repeated calls and after
+    the mechanism is built again.
+    """
     worst = WorstCase()
     profile, other = instance.random(0), instance.random(1)
     for i in instance.some:
-        # Use fresh contracts and call only this agent's. The check "distributed" covers shared state.
+        # Rebuild the mechanism and evaluate only this agent. State shared between agents is left to the check
+        # "distributed".
         answers = []
         for _ in range(2):
             fresh = replace(instance, contracts=instance.build(instance.hears, instance.utilities))
@@ -47,7 +52,9 @@ def deterministic(instance: Instance) -> Finding:
 
 
 def untouched(instance: Instance) -> Finding:
-    """Check that a contract does not modify messages or views."""
+    """Check that a mechanism modifies neither the messages passed to it nor the view that it derives from
+    them.
+    """
     worst = WorstCase()
     profile = instance.random(20)
     for i in instance.agents:
@@ -65,7 +72,7 @@ def untouched(instance: Instance) -> Finding:
                 worst.count(f"{i} writes into the message of {j}")
         if not same_bits(own, profile[i]):
             worst.count(f"{i} writes into its own message")
-        # an unsteady outcome is reported by the check "deterministic" instead
+        # If two identical calls already give different outcomes, the check "deterministic" reports that.
         if steady and not same_bits(before, after):
             worst.count(f"{i}: the outcome changes after best_response is called with the same view")
     return worst.finding("messages untouched", 0)
@@ -132,7 +139,7 @@ def refuses_others(instance: Instance) -> Finding:
             for words, body in _no_messages(instance.contracts[j].opening()):
                 try:
                     accepted = instance.contracts[i].accepts(body, j)
-                except Exception as error:  # in a run, any exception here would reach the driver
+                except Exception as error:  # in a real run, this exception would reach the agent's runtime
                     worst.count(f"{i}.accepts raises {type(error).__name__} ({error}) on {words} from {j}")
                     continue
                 if accepted:
@@ -162,7 +169,9 @@ def _no_messages(message: Matrix) -> Iterator[tuple[str, Any]]:
 
 
 def distributed(instance: Instance) -> Finding:
-    """Check that agents ignore non-neighbours' messages, and best responses ignore the agent's own."""
+    """Check that an agent's results do not depend on messages from non-neighbours, and that its best response
+    does not depend on its own previous message.
+    """
     worst = WorstCase()
     profile, noise, more = instance.random(50), instance.random(51), instance.random(52)
     for i in instance.agents:
@@ -174,7 +183,7 @@ def distributed(instance: Instance) -> Finding:
             worst.count(f"{i} reads {own}")
         if not _equal(first, everything(instance, i, profile)):
             return Finding("distributed", None, 0, f"{i} is not deterministic")
-        # Call all other contracts with different messages before calling i again, to expose shared state.
+        # Evaluate all other agents on different messages before agent i again, to expose shared state.
         near = {i, *instance.hears[i]}
         scrambled = {j: message if j in near else noise[j] for j, message in profile.items()}
         for j in instance.agents:

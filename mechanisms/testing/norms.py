@@ -1,4 +1,4 @@
-"""The claim that best responses contract, and the norm in which it is measured."""
+"""Describe a mechanism's claim that its best responses are a contraction mapping, and in which norm."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Contraction:
-    """A claim that one round of best responses shrinks the distance between any two profiles by a factor.
+    """A claim that one round of best responses multiplies the distance between any two message profiles (one
+    message per agent) by at most ``bound``.
 
     The norm is the maximum of |row| / weight over the rows of all messages.
 
@@ -31,13 +32,13 @@ class Contraction:
     block: bool = False
 
     def scale(self, agent: AgentId, message: Matrix) -> Vector:
-        """Return the weights of the rows of an agent's message, shape (rows,)."""
+        """Return the weight by which the norm divides each row of an agent's message array, shape (rows,)."""
         if self.weights is None:
             return np.ones(len(message))
         return np.asarray(self.weights[agent], dtype=np.float64)
 
     def norm(self, profile: Mapping[AgentId, Matrix]) -> float:
-        """Return the weighted norm of a difference between two profiles."""
+        """Return the weighted maximum norm of one array per agent, such as the changes in their messages."""
         return max(
             float((self._lengths(message) / self.scale(i, message)).max(initial=0.0))
             for i, message in profile.items()

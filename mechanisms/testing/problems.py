@@ -1,4 +1,4 @@
-"""Planner's problems, which measure how far an allocation is from being feasible and optimal.
+"""Welfare maximisation problems that measure how far an allocation is from being feasible and optimal.
 
 No optimum is computed. Utilities are strongly concave, so the marginal values at an allocation bound its
 distance from the optimum.
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Problem(Protocol):
-    """A planner's problem."""
+    """The welfare maximisation problem that a mechanism is meant to solve."""
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
         """Return the allocation's constraint violation relative to its size; 0 if it is feasible."""
@@ -36,7 +36,7 @@ class Problem(Protocol):
         ...
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """Return the allocation, shape (K,), of an agent that opts out. ``agents`` is the number of
+        """Return the amount of each good that an agent gets if it opts out. ``agents`` is the number of
         agents.
         """
         ...
@@ -55,7 +55,9 @@ class Shares:
         self.capacities = np.asarray(capacities, dtype=np.float64)
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """Return the largest |sum x - c| of any good, relative to the size of the allocation."""
+        """Return the largest mismatch between a good's total allocation and its capacity, relative to the
+        size of the allocation.
+        """
         rows = np.array([allocation[i] for i in sorted(allocation)])
         total = np.array([math.fsum(column) for column in rows.T.tolist()])
         return float(np.abs(total - self.capacities).max()) / _size(rows)
@@ -63,7 +65,8 @@ class Shares:
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """Return a bound on |x - x*| from the spread of the marginal values g_i = grad v_i(x_i).
+        """Return an upper bound on the allocation's relative distance from the optimum x*. It follows from
+        how much the agents' marginal values g_i = grad v_i(x_i) differ.
 
         With h_i the least curvature of v_i and d = x - x*, sum h_i |d_i|^2 <= sum (lambda - g_i).d_i for any
         lambda, since the d_i sum to 0. So |d_i|^2 h_i <= sum |g_i - lambda|^2 / h_i (Cauchy and Schwarz).
@@ -100,7 +103,9 @@ class Common:
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """Return a bound on |x - x*| at the agents' mean x: |sum grad v_i(x)| / sum of least curvatures."""
+        """Return an upper bound on the relative distance between the agents' mean level of the public good
+        and the optimum. It is based on |sum of marginal values| / sum of least curvatures.
+        """
         agents = sorted(allocation)
         rows = np.array([allocation[i] for i in agents])
         middle = rows.mean(axis=0)

@@ -9,7 +9,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
 
-# Programs compare ``Finding.law`` with these names, so only the printed labels are descriptive.
+# Descriptive labels under which some checks are printed. The checks keep their original names (the keys),
+# because users' programs compare ``Finding.law`` with them.
 _LABELS = {
     "refuses other bodies": "rejects invalid messages",
     "within what was heard": "beliefs in convex hull",
@@ -22,12 +23,12 @@ _LABELS = {
 
 
 def _finding_name(label: str) -> str:
-    """Return the name of a finding, given its name or its printed label."""
+    """Return the name of a check as stored in ``Finding.law``, given that name or its printed label."""
     return next((name for name, printed in _LABELS.items() if printed == label), label)
 
 
 def _label(name: str) -> str:
-    """Return the text that a report prints for the finding with this name."""
+    """Return the label under which the check with this name is printed."""
     return name.replace("law", "check", 1) if name.startswith("law: ") else _LABELS.get(name, name)
 
 
@@ -147,6 +148,8 @@ class WorstCase:
         self.reason = self.reason or reason
 
     def finding(self, law: str, allowed: float) -> Finding:
-        """Return the accumulated value as the finding of the named check."""
+        """Return the result of the check named ``law``, which passes if the worst value is at most
+        ``allowed``.
+        """
         shown = self.reason if not self.number <= allowed else ""
         return Finding(law, self.number, allowed, shown)

@@ -18,13 +18,14 @@ if TYPE_CHECKING:
 
 # A deviation counts as profitable if it gains more than this fraction of the payoff scale.
 PAYS = 1e-6
-# A deviating agent runs for this many rounds, as a smoke test. Its gain is measured at the honest
-# equilibrium.
+# The number of rounds for which a run with a cheating agent is played. That run is only a smoke test; the
+# gain from cheating is measured separately, at the honest equilibrium.
 LYING = 30
 
 
 def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -> Report:
-    """Run a scenario without a broker, and check the properties that commands, records and agents rely on.
+    """Run a scenario without a broker, and check that its mechanism works with the rest of vicinal. For
+    example, its results must be serialisable and must not change under network faults.
 
     Args:
         scenario: a file, the name of a bundled scenario, or a loaded scenario. A small one is enough.
@@ -64,7 +65,9 @@ def _agents_start_fast(loaded: LoadedScenario) -> Finding:
 
 
 def _loads_again(loaded: LoadedScenario) -> Finding:
-    """Check that the resolved scenario loads from another directory and equals the original."""
+    """Check that the scenario, saved with all values made explicit, loads from another directory and equals
+    the original.
+    """
     from vicinal.topologies import load_scenario
 
     worst = WorstCase()
@@ -89,7 +92,9 @@ def _written(result: Result) -> Finding:
 
 
 def _shown(result: Result) -> Finding:
-    """Check that each quantity refers to existing agents and has as many values as its target."""
+    """Check each quantity that the mechanism offers for display, such as allocations. It must refer only to
+    existing agents, and have as many values as the target that it is compared with.
+    """
     worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
     for quantity in result.quantities:
         if quantity.of == "agent" and (strange := set(quantity.values) - there):
@@ -122,7 +127,7 @@ def _checks(loaded: LoadedScenario) -> Finding:
 
 
 def _storms(loaded: LoadedScenario, storms: int) -> Finding:
-    """Check that runs under random faults give the lockstep result, bit for bit."""
+    """Check that runs under random faults give the same result as a fault-free run, bit for bit."""
     from vicinal.runner.commands.simulate.simulate import run_seed
 
     worst = WorstCase()
@@ -134,7 +139,9 @@ def _storms(loaded: LoadedScenario, storms: int) -> Finding:
 
 
 def _lies(loaded: LoadedScenario) -> Finding:
-    """Check that the first agent gains from no bundled strategy while the others keep their messages."""
+    """Check that the scenario's first agent gains from none of the mechanism's built-in cheating strategies,
+    while the other agents keep their honest messages.
+    """
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment, honestly
     from vicinal.runner.commands.deviate.play import ExperimentSetup
 

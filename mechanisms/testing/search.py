@@ -38,7 +38,7 @@ class Deviations(Search):
     payoff = utility
 
     def size(self, message: Matrix) -> float:
-        """Return the scale of the search, which is the size of the Nash message."""
+        """Return the scale of the deviations to try, which is the size of the equilibrium messages."""
         return self.instance.size
 
     def rounding(self, message: Matrix) -> float:

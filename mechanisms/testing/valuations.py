@@ -157,7 +157,9 @@ def _integral(function: Callable[[float], float]) -> tuple[float, float]:
 
 
 def curvature(domain: Domain) -> Finding:
-    """Check by finite differences that -Hess v is within the declared bounds, per good if separable."""
+    """Check by finite differences that the utility's curvature is within its declared bounds. A separable
+    utility is checked for each good, and any other utility along sampled directions.
+    """
     worst, u = WorstCase(), domain.utility
     low, high = u.curvature
     for x, y in domain.pairs(200, 3):
@@ -178,7 +180,7 @@ def curvature(domain: Domain) -> Finding:
 
 
 def concave(domain: Domain) -> Finding:
-    """Check that v is strictly concave.
+    """Check that the utility is strictly concave.
 
     Midpoints must lie above the chord by at least half the margin that the lowest curvature implies.
     """
@@ -211,7 +213,9 @@ def separable(domain: Domain) -> Finding:
 
 
 def demand(domain: Domain) -> Finding:
-    """Check that ``demand`` solves grad v(x) - ridge x = price to 1e-12, for varied prices and ridges."""
+    """Check that the utility's ``demand`` method solves its first-order condition, grad v(x) - ridge x =
+    price, to 1e-12. Various prices and quadratic penalty weights (ridges) are tried.
+    """
     worst, u = WorstCase(), domain.utility
     high = float(u.curvature[1].max())
     rng = np.random.default_rng([domain.seed, 9])

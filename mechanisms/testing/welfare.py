@@ -1,4 +1,5 @@
-"""Conformance checks on a mechanism's outcome at the Nash message, and on its convergence measures.
+"""Conformance checks on a mechanism's outcome at the Nash equilibrium, and on the measures that its agents
+use to detect convergence.
 
 A run stops when all residuals are small, so a message entry that no residual covers might never converge.
 """
@@ -20,19 +21,19 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# The tolerance for outcomes. Allocations are differences of Nash message entries, which are accurate to
-# 1e-12.
+# The tolerance for allocations and taxes at the equilibrium. Allocations are differences between numbers in
+# the equilibrium messages, which are accurate to 1e-12.
 ACCURACY = 1e-8
 
 
 def outcomes(instance: Instance) -> dict[AgentId, Outcome]:
-    """Return every agent's outcome at the Nash message."""
+    """Return every agent's allocation, price and tax at the Nash equilibrium."""
     assert instance.nash is not None
     return {i: instance.outcome(i, instance.nash) for i in instance.agents}
 
 
 def feasible(instance: Instance) -> Finding:
-    """Check that the allocation at the Nash message is feasible."""
+    """Check that the allocation at the Nash equilibrium is feasible."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in outcomes(instance).items()}
     off = instance.problem.infeasibility(allocation)
@@ -42,7 +43,7 @@ def feasible(instance: Instance) -> Finding:
 
 
 def efficient(instance: Instance) -> Finding:
-    """Check that no allocation of the same total has higher welfare than the one at the Nash message."""
+    """Check that no allocation of the same total has higher welfare than the one at the Nash equilibrium."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in outcomes(instance).items()}
     off = instance.problem.inefficiency(allocation, instance.utilities)
@@ -53,7 +54,7 @@ def efficient(instance: Instance) -> Finding:
 
 
 def balanced(instance: Instance) -> Finding:
-    """Check that taxes sum to zero at the Nash message."""
+    """Check that taxes sum to zero at the Nash equilibrium."""
     got = outcomes(instance)
     taxes = [float(outcome.tax) for outcome in got.values()]
     paid = math.fsum(float(np.abs(o.price * o.allocation).sum()) for o in got.values())
@@ -65,7 +66,7 @@ def balanced(instance: Instance) -> Finding:
 
 
 def rational(instance: Instance) -> Finding:
-    """Check that no agent is worse off at the Nash message than with its outside option."""
+    """Check that no agent is worse off at the Nash equilibrium than if it opted out."""
     assert instance.problem is not None
     worst = WorstCase()
     for i, outcome in outcomes(instance).items():
@@ -82,7 +83,8 @@ def _shown(rows: dict[AgentId, np.ndarray]) -> str:
 
 
 def residuals(instance: Instance) -> Finding:
-    """Check that residuals vanish at the Nash message and detect a change in any message entry.
+    """Check the mechanism's ``residual`` method, which agents use to detect convergence. All residuals must
+    be 0 at the equilibrium, and changing any number in a message must make one of them positive.
 
     Also check that the contract's ``size`` scales like a norm.
     """
@@ -91,7 +93,7 @@ def residuals(instance: Instance) -> Finding:
     assert instance.nash is not None
     worst, nash = WorstCase(), instance.nash
     size = max(instance.contracts[i].size(message) for i, message in nash.items())
-    # The Nash message may be all zeros, so use at least the size of a message of ones as the scale.
+    # The equilibrium messages may be all zeros, so the scale is at least the size of a message of ones.
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
     size = max(size, ones)
     for i in instance.agents:
@@ -120,7 +122,8 @@ def residuals(instance: Instance) -> Finding:
 
 
 def spreads(instance: Instance) -> Finding:
-    """Check that ``spread`` responds in proportion to variation in any agent's remembered messages.
+    """Check the mechanism's ``spread`` method, which measures how far remembered messages are from the latest
+    ones. For each agent's messages, the largest spread must be positive and proportional to that distance.
 
     Also check that each contract asks only about its own agent and its in-neighbours.
     """

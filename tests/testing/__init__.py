@@ -1,1 +1,3 @@
-"""Tests of the conformance kit on correct implementations and on mutants with one defect each."""
+"""Test the conformance checks in ``vicinal.mechanisms.testing`` on correct implementations, and on mutants
+that each have one deliberate defect.
+"""

@@ -14,7 +14,9 @@ CAPACITY = 5.0
 
 
 def builder(contract=PrivateGoods, capacity=CAPACITY, xi=0.95, margin=1.02):
-    """Return a contract factory for ``check_mechanism`` with the tuned delta = ``margin`` N a_hi / 2."""
+    """Return a function that builds each agent's ``contract`` for ``check_mechanism``. It sets the parameter
+    delta to ``margin`` * N * a / 2, for N agents whose largest inverse curvature is a.
+    """
 
     def build(hears, utilities):
         routes = samples.routes(hears)
@@ -92,7 +94,9 @@ class WritesIntoItsMessage(Mutant):
 
 
 class SpendsItsView(Mutant):
-    """A mutant whose ``best_response`` overwrites the view."""
+    """A mutant whose ``best_response`` overwrites its input, the data derived from the neighbours'
+    messages.
+    """
 
     def best_response(self, view):
         reply = super().best_response(view)
@@ -135,7 +139,9 @@ class ReadsItsOwnMessage(Mutant):
 
 
 class SharesABoard(Mutant):
-    """A mutant whose contracts share state. Only the last bits change, so that other checks pass."""
+    """A mutant whose agents read each other's state. This changes only the last bits of their best responses,
+    so that unrelated checks still pass.
+    """
 
     seen = 0.0
 
@@ -197,7 +203,7 @@ class Ripples(Mutant):
 
 
 class RewardsWrongProxies(Mutant):
-    """A mutant that flips the sign of the quadratic penalties."""
+    """A mutant that flips the sign of the quadratic penalties in the tax, turning them into rewards."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -206,7 +212,7 @@ class RewardsWrongProxies(Mutant):
 
 
 class PaysForDemand(Mutant):
-    """A mutant that flips the sign of the payment p.(x - c/N)."""
+    """A mutant that pays an agent, instead of charging it, for the amount above its equal share."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -214,7 +220,9 @@ class PaysForDemand(Mutant):
 
 
 class NoEqualShare(Mutant):
-    """A mutant with the best response as printed in thesis (4.63), which lacks -c/N (erratum E3)."""
+    """A mutant with the best response as printed in thesis (4.63), which fails to subtract the equal share
+    c/N (erratum E3).
+    """
 
     def best_response(self, view):
         reply = super().best_response(view)
@@ -224,7 +232,9 @@ class NoEqualShare(Mutant):
 
 
 class EchoOfOne(Mutant):
-    """A mutant with thesis (4.16b) as printed, which has exponent 1 instead of g_i (erratum E1)."""
+    """A mutant that uses thesis equation (4.16b) as printed, with exponent 1 on xi instead of the
+    graph-dependent g_i. This is wrong on directed graphs (erratum E1).
+    """
 
     def __init__(self, *args):
         super().__init__(*args)
@@ -232,7 +242,9 @@ class EchoOfOne(Mutant):
 
 
 class Hesitates(Mutant):
-    """A mutant whose response is biased towards the Nash message, and so is optimal only at equilibrium."""
+    """A mutant whose best response is biased towards its equilibrium message, and so is optimal only at the
+    equilibrium.
+    """
 
     nash: np.ndarray  # set by the test
 
@@ -266,7 +278,9 @@ class PaysForSilence(Mutant):
 
 
 class LooksAtDemandOnly(Mutant):
-    """A mutant whose residual ignores the proxies, so a run could stop before they converge."""
+    """A mutant whose convergence test looks only at the demand. It ignores the rest of the message (the
+    proxies for the agents' demands), so a run could stop before those converge.
+    """
 
     def residual(self, reply, message, view):
         return float(np.abs(reply[0] - message[0]).max())
@@ -329,7 +343,9 @@ class Favourite(Mutant):
 
 
 class Plain:
-    """Base class for contracts with one-row messages, whose residual uses the maximum norm."""
+    """Base class for simple test mechanisms whose message is one number per good. They measure convergence in
+    the maximum norm.
+    """
 
     def opening(self):
         return np.zeros((1, self.utility.goods))
@@ -348,7 +364,9 @@ class Plain:
 
 
 class EqualSplit(Plain):
-    """A mechanism that gives every agent c/N regardless of messages. The best message is all zeros."""
+    """A mechanism that gives every agent an equal share regardless of messages. The best message is all
+    zeros.
+    """
 
     def __init__(self, routes, neighbours, utility, capacities, xi, delta):
         self.utility, self.share = utility, np.array(capacities) / len(routes.agents)

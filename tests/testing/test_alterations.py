@@ -1,4 +1,4 @@
-"""``vicinal check`` detects every alteration of a bundled mechanism's outcome."""
+"""Test that ``vicinal check`` detects altered fields in the recorded outcome of every built-in mechanism."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Every bundled mechanism solves round-number problems in any units."""
+"""Test that every built-in mechanism solves small problems with known answers, in any units of amount and
+money.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 @pytest.mark.parametrize("mechanism", plugins.names())
 def test_answer_and_verdict_do_not_depend_on_units(mechanism, shape):
     case = round_number_case(mechanism, shape)
-    # Each shape uses a different pair of units, so each mechanism is tested in all of them.
+    # Each problem variant (shape) takes one choice of units in turn, so the variants together cover them all.
     units = case.units[SHAPES.index(shape) % len(case.units)]
     overrides = {"mechanism.rounds": 100} if mechanism.startswith("apex") else {}
     check_case(replace(case, units=[units]), overrides=overrides).raise_if_broken()

@@ -1,4 +1,6 @@
-"""The tutorial's market passes the kit, and its faulty variant gives the report in docs/conformance.md."""
+"""Test that the tutorial's market mechanism passes the conformance checks, and that its faulty variant prints
+the report shown in docs/conformance.md.
+"""
 
 from __future__ import annotations
 

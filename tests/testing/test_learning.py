@@ -1,4 +1,6 @@
-"""The bundled learning dynamics pass ``check_learning``, and each mutant fails the expected check."""
+"""Test that the built-in learning rules pass ``check_learning``, and that each deliberately faulty rule
+(mutant) fails the expected check.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,8 @@ def test_the_usual_dynamics_keep_all_laws(make):
 
 
 class Halving:
-    """A correct dynamic, the base of the mutants, that averages the latest message with its
-    previous belief.
+    """A correct learning rule that averages the latest message with its previous belief. Most of the faulty
+    rules in this file derive from it.
     """
 
     def __init__(self):
@@ -107,7 +109,7 @@ class Adds(Halving):
 
 
 class Extrapolates(Cournot):
-    """A mutant that extrapolates 30 % of the last change in each message."""
+    """A faulty learning rule that predicts each message by adding 30 % of its last change."""
 
     def spread(self, agent):
         return 100.0
@@ -128,7 +130,9 @@ class Extrapolates(Cournot):
 
 
 class Stubborn(Halving):
-    """A mutant that always gives the first message a weight of one quarter."""
+    """A faulty learning rule that never forgets: an agent's first message always makes up a quarter of the
+    belief about it.
+    """
 
     def __init__(self):
         self.memory = {}

@@ -1,4 +1,6 @@
-"""The private-goods mechanism passes ``check_mechanism``, and each mutant fails only the expected checks."""
+"""Test that the private-goods mechanism passes ``check_mechanism``, and that each deliberately faulty variant
+(mutant) fails only the expected checks.
+"""
 
 from __future__ import annotations
 
@@ -114,7 +116,8 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
 
 def test_a_nash_message_that_is_wrong_where_nobody_reads_is_no_fixed_point():
     _, nash = instance(builder(), TREE)
-    # No agent reads the leaf n03's proxy for n04, so changing it affects no allocation and no other response.
+    # Change the number in n03's message that stands for n04's demand. Agent n03 is a leaf and no agent reads
+    # that number, so the change affects no allocation and no other agent's best response.
     wrong = {**nash, "n03": nash["n03"].copy()}
     wrong["n03"][1 + 4] += 1e-6
     report = check(PrivateGoods, nash=wrong)
@@ -134,7 +137,9 @@ def test_handing_out_more_than_there_is_is_not_feasible():
 
 
 def certificate(hears, xi, goods=1):
-    """Return the theoretical contraction bound in the maximum norm, for one good and known curvatures."""
+    """Return the theoretical bound on the factor by which private-goods best responses shrink distances in
+    the maximum norm. It assumes one good and known curvatures.
+    """
     routes, utilities = samples.routes(hears), samples.quadratics(hears, goods, eta=5.0)
     a = {i: float(1 / u.curvature[0][0]) for i, u in utilities.items()}
     n, delta = len(hears), 1.02 * len(hears) * max(a.values()) / 2
@@ -152,7 +157,7 @@ def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
     build = builder(xi=0.995)
     report = check(None, hears, build=build, contraction=Contraction(bound))
     report.raise_if_broken()
-    # The kit finds the worst direction, so the measured factor equals the bound.
+    # The check finds the direction that contracts least, so the measured factor equals the theoretical bound.
     assert report["contraction"].number == pytest.approx(bound, rel=1e-9)
     report = check(None, hears, build=build, contraction=Contraction(bound * (1 - 1e-6)))
     assert report.broken == ("contraction",)
@@ -168,8 +173,8 @@ def test_a_bound_of_one_is_no_claim_of_contraction():
 
 
 def test_weights_of_the_norm_are_used():
-    """If the norm divides each proxy q_i^r by xi^d(i,r), xi cancels and the contraction factor is
-    exactly 1.
+    """Test that the contraction check applies the norm's weights. Dividing agent i's proxy for agent r's
+    demand by xi^distance(i, r) cancels xi, so the contraction factor must be exactly 1.
     """
     xi, routes = 0.9, samples.routes(TREE)
     agents = sorted(TREE)
@@ -181,12 +186,15 @@ def test_weights_of_the_norm_are_used():
 
 
 def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
-    """For two separable goods, the block norm and the maximum norm give the same contraction factor."""
+    """Test that, for two separable goods, the contraction factor is the same whether each message row is
+    measured in the Euclidean norm (``block=True``) or in the maximum norm.
+    """
     numbers = []
     for block in (False, True):
         claim = Contraction(0.99999, block=block)
         numbers.append(check(None, goods=2, build=builder(xi=0.995), contraction=claim)["contraction"].number)
-    # With separable quadratics every block is diagonal; the worse good alone attains the Euclidean norm.
+    # With separable quadratic utilities the goods do not interact, so the good that contracts least
+    # determines the factor in both norms.
     assert numbers[1] == pytest.approx(numbers[0], rel=1e-9)
 
 
@@ -283,8 +291,8 @@ def test_contracts_of_other_agents_are_refused():
 
 
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
-    """With delta far below N a / 2, best responses diverge but Newton's method still finds the
-    equilibrium.
+    """Test that Newton's method finds the equilibrium when best responses diverge. They diverge here because
+    the parameter delta is far below its stable value, N a / 2.
     """
     found, nash = instance(builder(margin=0.2), TREE)
     _, how = find_nash(found)
@@ -306,7 +314,7 @@ def test_no_equilibrium_is_reported_as_such():
 
 def test_messages_from_a_space_of_its_own_need_a_draw():
     class Positive(mutants.EqualSplit):
-        """A contract that accepts only non-negative messages. The best message is 0."""
+        """A mechanism that accepts only non-negative messages. The best message is 0."""
 
         def accepts(self, body, src):
             return super().accepts(body, src) and bool((body >= 0).all())

@@ -1,4 +1,6 @@
-"""The public-goods and private-goods mechanisms pass the kit with several kinds of utilities."""
+"""Test that the public-goods and private-goods mechanisms pass the conformance checks with several kinds of
+utilities.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,9 @@ UTILITIES = {
 
 
 def public(hears, utilities):
-    """Build public-goods contracts with the tuned delta = 1.02 h_hi / (2 N)."""
+    """Build the public-goods mechanism for each agent. The parameter delta is 1.02 h / (2 N), for N agents
+    whose largest curvature is h.
+    """
     routes = samples.routes(hears)
     delta = 1.02 * max(float(u.curvature[1].max()) for u in utilities.values()) / (2 * len(hears))
     return {i: PublicGoods(routes[i], hears[i], u, u.goods, 0.95, delta) for i, u in utilities.items()}
@@ -52,7 +56,9 @@ def test_private_goods_keep_all_laws_whatever_the_utilities(graph, utilities):
 
 
 def test_the_fifth_term_is_what_anchors_the_public_response():
-    """Without the fifth tax term, the payoff is still concave but the response no longer maximises it."""
+    """Test that removing the fifth term of the public-goods tax, a quadratic penalty on the agent's demand,
+    is detected. The payoff stays concave, but ``best_response`` no longer maximises it.
+    """
 
     class WithoutFifthTerm(PublicGoods):
         def outcome(self, message, view):

@@ -1,4 +1,6 @@
-"""Every check that shows a tick, in the run's table or in ``vicinal check``, fails on some faulty run."""
+"""Test that every check that is shown as passed, after a run or by ``vicinal check``, can also fail on some
+faulty run.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,9 @@ from vicinal.topologies.from_python import load
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
-# The extra shapes cover two agent types and bounded shares. Checks that need other settings are made to fail
-# in test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
+# Test each mechanism on one problem. The variants "zeros" and "corner" add problems with two agent types and
+# with bounded shares. Checks that need other settings are made to fail in test_apex_fairness.py,
+# test_partitions.py, test_probe.py and test_consistency.py.
 CASES = [(name, "zeros" if name == "fair" else "random") for name in plugins.names()]
 CASES += [("private-goods", "corner"), ("summary", "zeros")]
 
@@ -43,7 +46,8 @@ def reward_long_reports(amounts, game, reports):
     return {i: x * len(reports[i][i]) ** 2 for i, x in amounts.items()}
 
 
-# In these mechanisms `best-deviation` tests the rule itself, so only a faulty rule can make it fail.
+# In these mechanisms the check `best-deviation` tests the mechanism's own code, so altered results cannot
+# make it fail. Each entry names a function to patch, and the fault to apply to its result.
 FAULTY_RULES = {
     "apex-voting": ("apex.ballot.Menu.certificate", understate),
     "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
@@ -86,7 +90,7 @@ def faulty_runs(evidence, other_problems):
     yield with_results(evidence, {first: {"diameter": 0}})
     record = evidence.record
     yield replace(evidence, record=replace(record, value=record.value + 1.1 ** record.round.clip(max=500)))
-    for name in ("mark", "table"):  # digests
+    for name in ("mark", "table"):  # these result fields hold hashes
         if isinstance(results[first].get(name), str):
             yield with_results(evidence, {first: {name: "00"}})
             yield with_results(evidence, {i: {name: "00"} for i in results})
@@ -130,7 +134,8 @@ def ticks_that_never_fail(view, evidence, faults):
 @pytest.mark.parametrize(("mechanism", "shape"), CASES)
 def test_every_tick_can_fail(mechanism, shape, tmp_path):
     overrides = {"mechanism.rounds": 12} if mechanism.startswith("apex") else {}
-    if mechanism == "maxmin":  # an agent can report only the links that it reaches
+    # In maxmin an agent can claim to need only links that it is connected to, so connect it to both.
+    if mechanism == "maxmin":
         nodes = ["a1", "a2", "a3", "a4", "l1", "l2"]
         overrides = {"topology": {"nodes": nodes, "edges": [[i, j] for i in nodes[:4] for j in nodes[4:]]}}
     problem, *others = (

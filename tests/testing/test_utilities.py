@@ -1,4 +1,6 @@
-"""Correct utilities pass ``check_utility``, and each mutant fails the expected check."""
+"""Test that correct utilities pass ``check_utility``, and that each deliberately faulty utility (mutant)
+fails the expected check.
+"""
 
 from __future__ import annotations
 
@@ -141,7 +143,7 @@ class TooHigh(Bent):
 
 
 class Convex(Bent):
-    """A mutant with the value and gradient of -v, which are consistent but convex."""
+    """A faulty utility that negates both the value and the gradient, so they are consistent but convex."""
 
     def value(self, x):
         return -super().value(x)
@@ -150,7 +152,7 @@ class Convex(Bent):
         return -super().gradient(x)
 
     def demand(self, price, ridge=0.0):
-        # This solves the first-order condition if ridge is 0, but may not otherwise.
+        # This demand is correct if the quadratic penalty weight ``ridge`` is 0, but may be wrong otherwise.
         return super().demand(-price, -np.asarray(ridge))
 
 
@@ -236,7 +238,9 @@ def test_what_is_not_well_formed_is_asked_no_more():
 
 
 def test_laws_hold_where_they_are_asked_for():
-    """A utility that is correct only for amounts of at least 50 passes if it is tested only there."""
+    """Test that a utility that is correct only for amounts of at least 50 passes if it is checked
+    only there.
+    """
 
     class OnlyLarge(Bent):
         def gradient(self, x):

@@ -1,4 +1,4 @@
-"""Seeded problems with round numbers for every bundled mechanism, and their answers.
+"""Small seeded test problems with simple numbers and known answers, for every built-in mechanism.
 
 The answers come from bisection and closed forms. Nothing here imports a mechanism, its judge or its planner.
 """
@@ -31,7 +31,7 @@ _BUILDERS = {
 
 
 def round_number_case(mechanism: str, shape: str = "random", seed: int = 0) -> Case:
-    """Return a small problem for a bundled mechanism, with default settings and its answer.
+    """Return a small test problem for a built-in mechanism with default settings, and its correct answer.
 
     Args:
         mechanism: the name of a bundled mechanism.

@@ -1,4 +1,4 @@
-"""Sampling and bisection for the round-number problems."""
+"""Helpers that sample small test problems with simple numbers, and compute their answers by bisection."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ AMOUNT_UNITS = ((1e9, 1.0), (1e-6, 1.0))
 
 
 class Sampler:
-    """The agents and the random numbers of one case."""
+    """The agent ids and the seeded random generator from which one test problem is built."""
 
     def __init__(self, mechanism: str, shape: str, seed: int) -> None:
         self.mechanism, self.shape = mechanism, shape
@@ -28,7 +28,9 @@ class Sampler:
         return float(self.random.randint(low, high))
 
     def draw_each(self, low: int, high: int) -> dict[str, float]:
-        """Return a whole number for each agent; the same for all if the shape is ``ties``."""
+        """Return a random whole number for each agent. In the problem variant ``ties``, all get the
+        same one.
+        """
         if self.shape == "ties":
             return dict.fromkeys(self.agents, self.draw(low, high))
         return {agent: self.draw(low, high) for agent in self.agents}
@@ -36,7 +38,9 @@ class Sampler:
     def build_scenario(
         self, environment: dict[str, Any], *, hub: bool = False, **settings: Any
     ) -> dict[str, Any]:
-        """Return a scenario whose agents form a path or, with ``hub``, are connected through their links."""
+        """Return a scenario for this test problem. Agents communicate along a path or, if ``hub`` is true, in
+        one star for each link that they share.
+        """
         path = {"nodes": self.agents, "edges": [list(edge) for edge in itertools.pairwise(self.agents)]}
         return {
             "topology": {"links": "hub"} if hub else path,

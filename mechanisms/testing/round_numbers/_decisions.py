@@ -1,4 +1,6 @@
-"""Round-number votes, assignments, games and averages whose answers follow from symmetry or dominance."""
+"""Small test problems for voting, assignment, dynamic games and averaging. Their answers follow from symmetry
+or dominance.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,9 @@ def _build_lottery(
 
 
 def build_vote(sampler: Sampler) -> Case:
-    """Build a vote of two equal camps. ``corner``: unanimous. ``zeros``: unanimous, with one indifferent."""
+    """Build a vote on two alternatives, each preferred by half of the agents. In the variant ``corner`` the
+    vote is unanimous instead. In ``zeros`` it is unanimous except for one indifferent agent.
+    """
     unanimous = sampler.shape in ("corner", "zeros")
     scores = {i: [0.0, score] for i, score in sampler.draw_each(1, 10).items()}
     if not unanimous:
@@ -42,7 +46,8 @@ def build_vote(sampler: Sampler) -> Case:
 
 
 def build_assignment(sampler: Sampler) -> Case:
-    """Build an assignment with distinct favourites. In the shape ``ties``, all agents have equal scores.
+    """Build an assignment or matching problem in which each agent has a different favourite. In the variant
+    ``ties``, all agents have the same scores instead.
 
     ``corner``: only the favourite has any value. ``zeros``: one agent is indifferent.
     """
@@ -64,7 +69,7 @@ def build_assignment(sampler: Sampler) -> Case:
 
 
 def build_game(sampler: Sampler) -> Case:
-    """Build a two-stage game in which type k has the dominant action k.
+    """Build a two-player, two-stage game in which action k is dominant for a player of type k.
 
     ``corner``: the types are common knowledge. ``zeros``: an action does not affect the other player.
     """
@@ -93,7 +98,7 @@ def build_game(sampler: Sampler) -> Case:
 
 
 def build_consensus(sampler: Sampler) -> Case:
-    """Build an averaging problem. In the shape ``corner`` the values sum to 0; in ``zeros`` all are 0."""
+    """Build an averaging problem. In the variant ``corner`` the values sum to 0; in ``zeros`` all are 0."""
     values = sampler.draw_each(0, 0 if sampler.shape == "zeros" else 10)
     if sampler.shape == "corner":
         values["a1"] -= sum(values.values())

@@ -1,4 +1,4 @@
-"""Round-number problems about one divisible good."""
+"""Small test problems with known answers, in which agents share one divisible good."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ def _quadratics(
 
 
 def build_private(sampler: Sampler) -> Case:
-    """Build a private-goods case. ``corner``: all agents are at a bound. ``zeros``: one demands nothing."""
+    """Build a problem of dividing one private good. In the variant ``corner``, every agent gets its minimum
+    or maximum amount. In ``zeros``, one agent demands nothing.
+    """
     curvature, slope, capacity = sampler.draw_each(1, 3), sampler.draw_each(4, 10), sampler.draw(1, 8)
     bounds = {}
     if sampler.shape == "corner":
@@ -45,7 +47,9 @@ def build_private(sampler: Sampler) -> Case:
 
 
 def build_public(sampler: Sampler) -> Case:
-    """Build a public-goods case. ``corner``: preferences cancel out. ``zeros``: all agents prefer level 0."""
+    """Build a problem of choosing the level of a public good. In the variant ``corner``, the agents'
+    preferences cancel out. In ``zeros``, all agents prefer level 0.
+    """
     curvature, slope = sampler.draw_each(1, 3), sampler.draw_each(0, 10)
     if sampler.shape == "corner":
         slope["a1"] -= sum(slope.values())
@@ -59,7 +63,9 @@ def build_public(sampler: Sampler) -> Case:
 
 
 def build_types(sampler: Sampler) -> Case:
-    """Build a case with two types. ``corner``: the high type takes all. ``zeros``: the low type gets 0."""
+    """Build a problem in which each agent has either a low or a high valuation (its type). In the variant
+    ``corner``, the high types take the whole good. In ``zeros``, the low types get nothing.
+    """
     low = sampler.draw(2, 5)
     types = [low, 10 * low if sampler.shape == "zeros" else low + sampler.draw(1, 4)]
     theta = {i: types[int(k)] for i, k in sampler.draw_each(0, 1).items()}
@@ -87,7 +93,7 @@ def build_types(sampler: Sampler) -> Case:
         price = _find_monopoly_price(types, len(theta), cost)
     else:
         price = bisect(lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1])
-    # The valuation t x - x^2/4 ties the unit of money to the square of the unit of amounts.
+    # The valuation t x - x^2/4 has no free scale, so multiplying amounts by k multiplies money by k^2.
     units = ((1e9, 1e18), (1e-6, 1e-12))
     return Case(sampler.name, scenario, {i: demand(price, t) for i, t in theta.items()}, units)
 
@@ -107,7 +113,9 @@ def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping
 
 
 def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> float:
-    """Return the price that maximises profit over all type profiles. Profit is concave between types."""
+    """Return the price that maximises the seller's profit, summed over all combinations of the agents' types.
+    Profit is concave between consecutive type values, so each such interval is searched separately.
+    """
 
     def profit(price: float) -> float:
         profiles = itertools.product(types, repeat=agents)

@@ -1,4 +1,4 @@
-"""Round-number problems about flows on two links."""
+"""Small test problems with known answers, in which flows share two links."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ def _draw_links(sampler: Sampler) -> tuple[dict[str, float], dict[str, list[str]
 
 
 def _find_prices(excess: Callable[[Mapping[str, float], str], float]) -> dict[str, float]:
-    """Minimise the dual function by nested bisection; ``excess(prices, link)`` is its negative gradient."""
+    """Return the market-clearing prices of both links, by nested bisection. ``excess(prices, link)`` is a
+    link's excess demand, which is the negative gradient of the dual function.
+    """
 
     def complete(first: float) -> dict[str, float]:
         return {"l1": first, "l2": bisect(lambda second: excess({"l1": first, "l2": second}, "l2"), 0, 100)}
@@ -32,7 +34,9 @@ def _find_prices(excess: Callable[[Mapping[str, float], str], float]) -> dict[st
 
 
 def build_network(sampler: Sampler) -> Case:
-    """Maximise the sum of w log(1 + x). ``corner``: a3 is just priced out. ``zeros``: a1 and a2 get 0."""
+    """Build a problem in which agents with utilities w log(1 + x) share two links. In the variant ``corner``,
+    the price is just high enough that agent a3 demands nothing. In ``zeros``, a1 and a2 get nothing.
+    """
     (capacity, routes), weight = _draw_links(sampler), sampler.draw_each(1, 6)
     if sampler.shape == "corner":
         weight |= {"a1": 1.0, "a2": capacity["l1"] + 1, "a3": 1.0}
@@ -45,7 +49,9 @@ def build_network(sampler: Sampler) -> Case:
     def demand(prices: Mapping[str, float]) -> dict[str, float]:
         paid = {i: sum(prices[link] for link in route) for i, route in routes.items()}
         rate = {i: weight[i] / paid[i] for i in routes}
-        if len(groups[0]) == 2:  # a1 rides on a2's stream, or both pay for the same rate
+        # Agents a1 and a2 share a multicast stream. Either a1 takes a lower rate and pays nothing on their
+        # common link, or both get the same rate and share its cost.
+        if len(groups[0]) == 2:
             rate["a1"] = weight["a1"] / prices["l2"] if routes["a1"] != routes["a2"] else math.inf
             if rate["a1"] > rate["a2"]:
                 rate["a1"] = rate["a2"] = (weight["a1"] + weight["a2"]) / paid["a1"]
@@ -72,7 +78,9 @@ def build_network(sampler: Sampler) -> Case:
 
 
 def build_bandwidth(sampler: Sampler) -> Case:
-    """Share links without money. ``corner``: l2 is just full at price 0. ``zeros``: l2 has spare capacity."""
+    """Build a problem of sharing two links without money. In the variant ``corner``, link l2 is exactly full
+    at price 0. In ``zeros``, it has spare capacity.
+    """
     capacity, routes = _draw_links(sampler)
     if sampler.shape in ("corner", "zeros"):
         routes["a4"] = ["l1", "l2"]

@@ -1,4 +1,4 @@
-"""Round-number problems about a two-sided market."""
+"""Small test problems with known answers for a market of suppliers and consumers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
 
 
 def build_market(sampler: Sampler) -> Case:
-    """Find the Nash equilibrium with two suppliers. ``corner``: one is idle. ``zeros``: there is no trade.
+    """Build a market with two suppliers, whose answer is its Nash equilibrium. In the variant ``corner``, one
+    supplier is too expensive to sell anything. In ``zeros``, both are.
 
     A lone supplier has no equilibrium with trade, so ``two agents`` means two suppliers and one consumer.
     """
@@ -21,7 +22,9 @@ def build_market(sampler: Sampler) -> Case:
     slope |= dict.fromkeys(expensive, max(weight[i] for i in consumers))
 
     def respond(agent: str, price: float) -> float:
-        """Solve the first-order condition of a bidder that anticipates its effect on the price."""
+        """Return the amount that an agent trades at this price, if it anticipates its own effect on the
+        price.
+        """
         if agent in consumers:
             return bisect(lambda x: weight[agent] / (1 + x) * (1 - x / 2) - price, 0, 2)
         return bisect(lambda x: price / (1 + x) - slope[agent] * (1 if agent in expensive else x), 0, 1)

@@ -1,4 +1,4 @@
-"""Round-number problems of economic dispatch."""
+"""Small test problems with known answers, in which power generators meet a demand at least cost."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
 
 
 def build_dispatch(sampler: Sampler) -> Case:
-    """Return generators with quadratic costs that must meet a fixed demand."""
+    """Build a problem in which power generators with quadratic costs must meet a fixed demand."""
     linear, quadratic = sampler.draw_each(1, 3), sampler.draw_each(1, 2)
     high, demand = dict.fromkeys(sampler.agents, 12.0), sampler.draw(6, 9)
     high["a1"] = {"corner": 0.25, "zeros": 0.0}.get(sampler.shape, high["a1"])

@@ -46,7 +46,9 @@ def corn(**rules: Any) -> dict[str, UnicastContract]:
 
 
 def published_corn(**rules: Any) -> dict[str, UnicastContract]:
-    """Return a one-link instance fitted to the published "corn" figures; see docs/checks/network_corn.py."""
+    """Return five agents on one link, with utilities fitted to the published figures of the example named
+    "corn"; see docs/checks/network_corn.py.
+    """
     link = LinkConstraint("corn", 1.0, dict.fromkeys(FIVE, 1.0))
     values = (Log(2.0, 0.3), Log(1.0, 0.1), Log(0.8, 0.05), Exponential(1.2, 0.3), SquareRoot(3.0, 0.2))
     return {i: UnicastContract(i, v, [link], **rules) for i, v in zip(FIVE, values, strict=True)}
@@ -79,7 +81,7 @@ def tree(**rules: Any) -> dict[str, MulticastContract]:
 
 
 def five(**rules: Any) -> dict[str, LinearContract]:
-    """Return a linear instance with five agents on one row, one of which has a quadratic utility."""
+    """Return five agents of the linear mechanism that share one constraint. One has a quadratic utility."""
     row = RowConstraint(
         "row", 4.0, {i: 1.0 + 0.3 * k for k, i in enumerate(FIVE)}, dict.fromkeys(FIVE, 0.001)
     )
@@ -88,7 +90,9 @@ def five(**rules: Any) -> dict[str, LinearContract]:
 
 
 def local_goods(**rules: Any) -> dict[str, LinearContract]:
-    """Return a linear instance with two single agents and a group of three, one of which wants little."""
+    """Return five agents of the linear mechanism. Three of them share a public good, and one of those three
+    wants little of it.
+    """
     group = Group("g", ("a1", "a2", "a3"))
     floors = dict.fromkeys(FIVE, 0.01)
     rows = [
@@ -135,7 +139,8 @@ def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
 
 
 def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
-    """Sample up to 10 agents on up to 4 rows, with up to two groups of two to four members.
+    """Sample a problem for the linear mechanism, with up to 10 agents and 4 constraints. Up to two groups of
+    two to four agents each share a public good.
 
     Some group members have negative coefficients, and one of the four valuation families is not monotone.
     """
@@ -211,7 +216,9 @@ def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
 
 
 def newton_takers(contracts: dict[str, Any]) -> dict[str, Taker]:
-    """Return agents that use Newton prices, each configured with the routes of its links' members."""
+    """Return agents that update prices by Newton's method. Each is told the routes of all agents with which
+    it shares a link.
+    """
     every = {name: link for c in contracts.values() for name, link in _channels(c).items()}
     routes = {
         i: {name: link.coefficients[i] for name, link in every.items() if i in link.coefficients}
@@ -256,7 +263,8 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
         spec = {key: float(np.exp(rng.uniform(*np.log(ranges[key])))) for key in FAMILIES[mine][1]}
         spec.update({"theta": -spec["theta"]} if "theta" in spec else {})
         values[i] = build({"family": mine, **spec})
-    # Multicast has three groups. Linear instances with odd seeds have a public good shared by two agents.
+    # Multicast instances have three groups. In linear instances with odd seeds, two agents share a public
+    # good.
     paired = kind is LinearContract and seed % 2 == 1
     unit = {
         i: k % 3 if kind is MulticastContract else max(k, 1) if paired else k for k, i in enumerate(names)

@@ -1,4 +1,6 @@
-"""Reference implementations of the formulas, written from the thesis independently of the code."""
+"""The network mechanisms' formulas, transcribed from the thesis independently of the product code, for tests
+to compare against.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,7 @@ def matrices(contracts: Mapping[str, UnicastContract]) -> tuple[np.ndarray, np.n
 
 
 def common_factor(a: np.ndarray, c: np.ndarray, y: np.ndarray) -> float:
-    """Return the common scaling factor r of thesis (1.8)."""
+    """Return the factor r that scales all demands to fit the link capacities (thesis equation 1.8)."""
     limits = []
     for row, capacity in zip(a, c, strict=True):
         asking = np.flatnonzero((row > 0) & (y > 0))
@@ -63,7 +65,9 @@ def common_factor(a: np.ndarray, c: np.ndarray, y: np.ndarray) -> float:
 
 
 def unicast_rounds(contracts: Mapping[str, UnicastContract], fast: bool) -> Iterator[np.ndarray]:
-    """Yield the allocations of PADR, or of FAST-PADR without its safeguard, computed in matrix form."""
+    """Yield each round's allocations under gradient price updates (PADR), computed with matrices. If
+    ``fast``, prices have momentum (FAST-PADR), but without the safeguard that halves step sizes.
+    """
     a, c = matrices(contracts)
     agents = sorted(contracts)
     values = [contracts[i].valuation for i in agents]

@@ -1,4 +1,6 @@
-"""The refunds computed from power sums equal the literal double sums of the thesis."""
+"""Test that the linear mechanism's fast formulas for tax refunds equal the double sums printed in
+the thesis.
+"""
 
 from __future__ import annotations
 

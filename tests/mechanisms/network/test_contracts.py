@@ -1,4 +1,4 @@
-"""Tests of the network contracts on worked examples and on random messages."""
+"""Test the allocation and tax rules of the network mechanisms on worked examples and on random messages."""
 
 from __future__ import annotations
 
@@ -90,7 +90,8 @@ def test_one_agent_alone_on_a_link_stays_strictly_inside():
     link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
     assert limit(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
     assert limit(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == FREE
-    # Any positive second demand lets b fill the link, so the allocation is discontinuous (erratum E5).
+    # Once another agent demands anything at all, agent b may fill the link. The allocation is therefore
+    # discontinuous (erratum E5).
     assert limit(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
 
 
@@ -134,7 +135,7 @@ def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta)
     }
     found = shares(contracts, {"r": dict(zip(ids, said, strict=True))})
     total, size = checks.balance(found)
-    # The refunds cancel terms as large as c^2 times squared prices, so the tolerance scales with those.
+    # Refunds cancel terms as large as (capacity * price)^2, so the tolerance scales with that size.
     terms = eta * row.capacity**2 * sum(p for _, p in said) ** 2
     assert abs(total) <= 1e-12 * max(size, terms)
 
@@ -228,7 +229,7 @@ def test_a_guarded_factor_is_a_hair_below_the_exact_one():
 
 
 def test_prices_of_the_reply_are_the_best_ones():
-    # No random perturbation of the reply's prices gives a higher payoff at the same demand.
+    # At a fixed demand, randomly changing the prices that ``reply`` chose must never raise the payoff.
     rng = np.random.default_rng(5)
     for contracts, tables in (unicast_example(True), multicast_example(True), linear_example("everywhere")):
         for i, c in contracts.items():

@@ -1,4 +1,6 @@
-"""Convergecast sends less data than flooding and gives bit-identical results, also under faults."""
+"""Test that summing demands and prices along a tree (convergecast) sends less data than flooding them, and
+gives bit-identical results, also under faults.
+"""
 
 from __future__ import annotations
 
@@ -99,7 +101,8 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     tables, added = played(flooding), played(adding)
     assert all(r.satisfied for r in added.results.values())
     assert without_depth(tables) == without_depth(added)
-    # Row "one" includes c and d through their group, so sums go four hops up a - r - b - c - d and four back.
+    # Agents c and d take part in constraint "one" because they are in a group with b. Its sums thus travel
+    # four hops along a - r - b - c - d, and four hops back.
     assert {r.depth for r in added.results.values()} == {8}
     seen = set()
 
@@ -232,7 +235,7 @@ def test_zeros_travel_with_the_sums(demands):
         ((("l", ((1,), (2.0,))),), "c", False),  # an int instead of a float
         ((("l", ((1.0,) * 49, ())),), "c", False),  # too many partial sums
         ((("l", ((1e308,), ())),), "c", False),  # would overflow
-        ((("x", ((1.0,), ())),), "c", False),  # an unknown channel
+        ((("x", ((1.0,), ())),), "c", False),  # an unknown link name
         ((("l", ((1.0,), ())),), "s", False),  # the sender is neither parent nor child
         ("l", "c", False),
         (7, "c", False),
@@ -270,7 +273,8 @@ def test_two_exchanges_ride_in_the_same_messages_until_the_longer_one_is_over():
 
 
 def test_sums_of_a_row_are_those_of_its_table_without_a_rounding():
-    row = instances.local_goods()["a1"].rows["r2"]  # a1 and a3 affect this row only through their group
+    # Agents a1 and a3 affect this constraint only because they are in a group with a2.
+    row = instances.local_goods()["a1"].rows["r2"]
     rng = np.random.default_rng(7)
     table = {j: tuple(rng.uniform(0.0, 3.0, 4).tolist()) for j in row.carriers}
     for more, width in ((False, row_sums.TERMS), (True, row_sums.MORE_TERMS)):

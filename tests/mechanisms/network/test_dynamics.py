@@ -1,4 +1,6 @@
-"""Tests of the price-taking dynamics: convergence, the multicast projection and the accuracy proof."""
+"""Test the network mechanisms' price updates: that they converge, that multicast prices are projected
+correctly, and that the agents' proofs of accuracy are valid.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ def error(step, optimum):
 
 
 def settled(contracts, optimum, dynamics, tolerance, rounds):
-    """Return the first round from which the error stays below the tolerance."""
+    """Return the first round from which the relative allocation error stays below the tolerance."""
     _, steps = run(contracts, dynamics, rounds)
     late = [k for k, step in enumerate(steps) if error(step, optimum) >= tolerance]
     return late[-1] + 1 if late else 0
@@ -63,8 +65,9 @@ def test_the_proved_step_comes_to_the_optimum_and_never_farther_from_it(kind):
     takers = {i: taker(c, Dynamics("proved")) for i, c in contracts.items()}
     distances = []
     for step in itertools.islice(play(takers), 150):
-        # This Lyapunov function must not increase: |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x -
-        # x*).
+        # The weighted distance of demands x and prices p from the optimum must never increase. With step
+        # sizes tau and sigma, this Lyapunov function is
+        # |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x - x*).
         off = {i: t.demand - optimum.allocation[i] for i, t in takers.items()}
         parts = [off[i] ** 2 / (HOLD * t.spread) for i, t in takers.items()]
         prices = {name: price.price for t in takers.values() for name, price in t.prices.items()}
@@ -159,13 +162,13 @@ def test_no_certificate_is_ever_wrong(kind):
                 if claim.holds(step.gap, allowed):
                     certified += 1
                     assert off <= allowed
-    assert certified > 5 * 80  # the test is not vacuous: many certificates were issued
+    assert certified > 5 * 80  # the test is not vacuous: agents often claimed a proof of accuracy
 
 
 def test_a_floor_above_the_optimum_is_never_certified():
     contracts = instances.five()
     low = {i: type(c)(i, c.valuation, list(c.rows.values()), floor=0.001) for i, c in contracts.items()}
-    object.__setattr__(low["a5"], "lowest", 0.4)  # a floor above a5's optimal amount
+    object.__setattr__(low["a5"], "lowest", 0.4)  # a minimum demand above agent a5's optimal amount
     optimum = optimum_of(contracts)
     assert optimum.allocation["a5"] < 0.4
     _, steps = run(low, Dynamics("fast"), 100)
@@ -188,7 +191,8 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
     sums = [math.fsum(mu[i] for i in on) for on in groups.values()]
     assert max(sums) - min(sums) <= 1e-12 * (1.0 + max(sums))
 
-    # The projection minimises sum (mu - u)^2 / (2 g) + c lambda, so no nearby feasible point is better.
+    # The projected prices must minimise ``cost``, the weighted squared distance plus capacity times link
+    # price. No nearby feasible prices may do better.
     def cost(at):
         return sum((at[i] - points[i]) ** 2 / (2 * scales[i]) for i in members) + c * sum(
             at[i] for i in groups["g0"]
@@ -210,7 +214,7 @@ def test_the_safeguard_halves_a_step_that_makes_no_progress():
     assert [guard.watch(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
     assert guard.kappa == 0.5
     assert not guard.watch(0.5, 0.0)
-    # An excess at the level of rounding noise must not trigger the safeguard.
+    # Excess demand at the level of rounding noise must not make the safeguard halve the step size.
     assert not any(guard.watch(1e-16, 1e-13) for _ in range(3 * PATIENCE))
 
 

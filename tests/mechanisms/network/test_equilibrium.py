@@ -1,4 +1,6 @@
-"""No agent gains by deviating from the equilibrium, except in the cases that the errata describe."""
+"""Test that no agent gains by deviating from the equilibrium of a network mechanism, except in the cases that
+the errata to the thesis describe.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,7 @@ def test_unicast_equilibria(kind, strong, scale):
     found = shares_of(contracts, tables)
     for i, c in contracts.items():
         assert found[i].allocation == pytest.approx(optimum.allocation[i], abs=1e-11)
-        if not strong:  # t_i = x_i* v_i'(x_i*)
+        if not strong:  # without refunds, the tax is the optimal amount times its marginal utility
             x = optimum.allocation[i]
             paid = sum(link.coefficients[i] * optimum.prices[name] for name, link in c.links.items())
             assert found[i].tax == pytest.approx(x * paid, abs=1e-10)
@@ -62,7 +64,9 @@ def test_multicast_play_ends_at_an_equilibrium(rules):
 
 
 def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one_cannot():
-    """Under the printed rule, an agent gains by inflating its successor's price (erratum E1)."""
+    """Test that the refund as printed in the thesis lets an agent gain by inflating the price that it quotes
+    for the next member of its group (erratum E1).
+    """
     gains = {}
     for printed in (False, True):
         contracts = instances.tree(printed=printed)
@@ -105,7 +109,9 @@ def test_local_public_goods_end_balanced_and_nobody_deviates():
 
 
 def test_an_eta_that_is_too_large_leaves_no_equilibrium():
-    """With a large eta, the non-concave slack term rewards leaving capacity unused (erratum E2)."""
+    """Test that an agent gains by leaving capacity unused if the weight eta of the non-concave tax term for
+    unused capacity is large (erratum E2).
+    """
     for eta, gains in ((0.02, False), (3.0, True)):
         contracts = instances.line(eta=eta)
         optimum = optimum_of(contracts)

@@ -1,4 +1,6 @@
-"""Tests of the fallback price rule, of multiple price moves per step, and of price offsets in groups."""
+"""Test the fallback to a provably convergent price rule, multiple price updates per iteration, and the
+personal price offsets of agents that share a public good.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +67,9 @@ def test_the_fallback_is_not_called_where_fast_play_gets_on(kind):
 
 
 def _halvings(found):
-    """Yield the number of moves between successive halvings of the gap, until it reaches rounding level."""
+    """Yield the number of price updates between successive halvings of the duality gap, until the gap is down
+    to rounding error.
+    """
     mark, since = math.inf, 0
     for gap in found:
         since += 1
@@ -136,7 +140,8 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                takers[i] = taker(c, Dynamics("padr"))  # this rule creates pair prices instead of offsets
+                # An agent created with "padr" keeps prices per pair of group members, not offsets per member.
+                takers[i] = taker(c, Dynamics("padr"))
                 takers[i].follow(Dynamics("fast"))
         late = 0
         for k, step in enumerate(itertools.islice(play(takers), 300)):

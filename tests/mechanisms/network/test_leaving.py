@@ -1,4 +1,6 @@
-"""When agents leave a network mechanism, the others continue without them or report why they cannot."""
+"""Test that when agents leave a network mechanism, the others continue without them or report why they
+cannot.
+"""
 
 from __future__ import annotations
 
@@ -101,7 +103,7 @@ def test_those_that_are_left_play_the_scenario_without_the_others_bit_for_bit(tm
     expected = in_lockstep(written.parts("test"))
     found = in_lockstep(without(scenario.parts("test"), gone))
     assert found.results == expected.results
-    # Handling departures takes two extra floods and a second measurement of the links.
+    # Departures cost extra rounds: two more floods, and measuring the distances between link users again.
     assert found.rounds > expected.rounds
 
 
@@ -199,7 +201,7 @@ def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
         without(path_parts(tmp_path), ("e",))
     )  # only d, which is not a member of e's link, knows that e has left
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
-    # the scenario's tolerance
+    # Agents a and b now fill link "long" alone, to within the scenario's tolerance.
     assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)
 
 
@@ -263,7 +265,9 @@ def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(na
 
 
 class Keeps(CapacityInUse):
-    """A faulty variant in which a3 keeps using its old share after a new epoch begins."""
+    """A capacity monitor that simulates a bug: agent a3 keeps using its old share after the computation
+    restarts.
+    """
 
     def _use(self, agent, stamp, amount):
         living = self._agents()
@@ -279,7 +283,7 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
     made.append(Network(scenario.parts("test"), ledger.protocol, seed=1))
     net = made[0]
     net.run_until(lambda: min(agent.round for agent in net.agents.values()) > 20)
-    # State loss starts a new epoch, whose initial prices give different shares.
+    # When an agent loses its state, all agents restart from the initial prices, which give different shares.
     net.kill("a2", 0.3, forget=True)
     net.run_until(lambda: ledger.over > 0, limit=60.0)
 

@@ -1,4 +1,6 @@
-"""Tests of Newton prices in multicast: the quadratic model, the iteration and the distributed protocol."""
+"""Test Newton's method for multicast prices: its quadratic subproblem, its convergence, and the distributed
+protocol.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,9 @@ NEWTON = "mechanism.prices=newton"
 
 
 def model(seed):
-    """Sample receivers with spreads over five orders of magnitude, and links with at least two groups."""
+    """Sample the quadratic subproblem of a Newton step. The receivers' price sensitivities span five orders
+    of magnitude, and each link has at least two multicast groups.
+    """
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(3, 9)), int(rng.integers(1, 5))
     names = [f"m{k}" for k in range(n)]
@@ -199,7 +203,7 @@ GOOD = (4.0, (("a", ONE), ("b", TWO)))
         ((4.0, (("a", ONE), ("a", TWO))), False),  # one receiver twice
         ((4.0, (("a", ONE), (7, TWO))), False),
         ((4.0, (("a", ONE), ("b", TWO[:6]))), False),
-        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # a spread of 0
+        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # a price sensitivity of 0
         ((4.0, (("a", ONE), ("b", (*TWO[:4], 0.5, *TWO[5:])))), False),  # a clipping flag other than 0 or 1
         ((4.0, (("a", ONE), ("b", (TWO[0], 0.0, *TWO[2:])))), False),  # a coefficient of 0
         ((4.0, (("a", ONE), ("b", (*TWO[:2], -0.5, *TWO[3:])))), False),  # a negative price

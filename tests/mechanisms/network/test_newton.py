@@ -1,4 +1,6 @@
-"""Tests of Newton prices: the quadratic model, the iteration and the distributed protocol."""
+"""Test Newton's method for link prices: its quadratic subproblem, its convergence, and the distributed
+protocol.
+"""
 
 from __future__ import annotations
 
@@ -89,11 +91,11 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     first = path.move(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
-    # Each rejection shortens the step, first by weighting clipped agents more and then by doubling the
-    # Hessian.
+    # Each rejected trial price shortens the next step. The first rejections give more weight to agents whose
+    # demand is at a bound, and later ones double the Hessian.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
-    # an accepted point becomes the start of the next step
+    # A price that lowers the dual function is accepted, and the next step starts from it.
     assert path.move(summary(tried[-1], 9.0))["l"] > tried[-1]
 
 
@@ -129,14 +131,15 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     contracts = getattr(instances, kind)()
     optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
     takers, kept = instances.newton_takers(contracts), []
-    # Agents report their surplus over the floor, so add the value of the floors back. It is 0 in unicast.
+    # Agents report their surplus relative to their minimum demand, so add back the utility of the minimum
+    # demands. It is 0 in unicast.
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
     for step in itertools.islice(play(takers), 15):
         path = takers["a1"]._path
         kept.append(least + path.value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
         welfare = math.fsum(c.valuation.value(step.shares[i].allocation) for i, c in contracts.items())
-        # allow for the rounding margin on shares
+        # The extra term allows for the relative 1e-12 by which agents shrink allocations for safety.
         assert optimum.welfare - welfare <= step.gap + 2e-12 * optimum.welfare
     assert all(b <= a + 1e-13 * abs(a) for a, b in itertools.pairwise(kept))
     assert kept[-1] == pytest.approx(optimum.welfare, rel=1e-9)

@@ -1,4 +1,6 @@
-"""Check the planner's optimum against independent solvers and the KKT conditions."""
+"""Test the central solver for optimal network allocations against independent solvers and the KKT
+conditions.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ def test_the_planner_agrees_with_scipy(kind):
     assert found.welfare >= -theirs.fun - 1e-8
     for t, members in zip(theirs.x, problem.sharing, strict=True):
         for i in members:
-            # loose, because welfare is flat near the optimum
+            # The tolerance for allocations is loose, because welfare is flat near the optimum.
             assert found.allocation[i] == pytest.approx(t, abs=2e-4)
 
 

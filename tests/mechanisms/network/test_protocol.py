@@ -1,4 +1,6 @@
-"""Tests of the distributed protocol against the centralised reference, and under faults and bad messages."""
+"""Test that the network mechanisms' distributed protocol matches a centralised implementation, and that it
+handles faults and malformed messages.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +76,7 @@ def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
     assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     welfare = math.fsum(contracts[i].valuation.value(r.allocation) for i, r in ended.results.items())
-    # allow for the rounding margin on shares
+    # The extra term allows for the relative 1e-12 by which agents shrink allocations for safety.
     assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare
 
 
@@ -105,7 +107,9 @@ def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, 
 
 
 class Late(CapacityInUse):
-    """A faulty variant in which a1 delays decreases of its share until the time for increases."""
+    """A capacity monitor that simulates a bug: agent a1 reduces its usage too late, when other agents are
+    already increasing theirs.
+    """
 
     def _use(self, agent, stamp, amount):
         super()._use(
@@ -124,7 +128,8 @@ def test_an_agent_that_makes_room_too_late_is_seen():
 
 
 def test_using_allocations_at_once_would_exceed_a_capacity():
-    # If decreases did not precede increases, agents could use a mix of old and new shares at the same time.
+    # If agents applied new shares at once, some could use their new share while others still use their old
+    # one. Show that this mix overloads the link.
     scenario = loaded("network-corn-5")
     contracts = contracts_of(scenario)
     takers = {i: taker(c, dynamics_of(scenario.contract())) for i, c in contracts.items()}
@@ -304,7 +309,7 @@ def flooding(me="a", rounds=2):
         ((("l", (("z", (1.0, 2.0)),)),), False),  # a quote from a non-member
         ((("l", (("b", (1.0, -2.0)),)),), False),  # a negative price
         ((("l", (("b", (1, 2)),)),), False),  # ints instead of floats
-        ((("x", ()),), False),  # an unknown channel
+        ((("x", ()),), False),  # an unknown link name
         ((("l", (([], (1.0, 2.0)),)),), False),  # a list instead of an agent id
         ((("l", ((("b",), (1.0, 2.0)),)),), False),
         (((7, ()),), False),

@@ -1,4 +1,6 @@
-"""Tests of strategic agents, whose best responses stay feasible but do not converge."""
+"""Test that agents playing best responses in a network mechanism respect all capacities but do not
+converge.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +58,8 @@ def test_every_message_is_the_best_response_to_the_last_tables(kind):
     every = best_response.limits(contracts, one.tables)
     for i, c in contracts.items():
         own = {name: one.tables[name] for name in c.channels}
-        # An agent knows the other links' limit only if it is below the limit of its own links.
+        # An agent learns only the network's smallest demand scaling factor. It therefore knows the limit set
+        # by other links only if that is tighter than the limit set by its own.
         mine = min(every[name] for name in c.channels if name in every)
         rest = least if (least := min(every.values())) < mine else FREE
         best = best_response.best_response(c, own, rest, best_response.MOST * c.highest)
@@ -76,7 +79,9 @@ def test_best_responses_stay_away_from_the_optimum_and_regret_does_not_vanish(st
 
 
 def distances(contracts, steps):
-    """Return each step's error relative to the largest share, asserting that every step is feasible."""
+    """Return each step's allocation error, relative to the largest optimal share. Also assert that every step
+    is feasible.
+    """
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     found = []
     for step in steps:
@@ -89,15 +94,16 @@ def distances(contracts, steps):
 
 
 def group_price(step, contracts, name):
-    """Return the largest sum of q1 of any group on a link."""
+    """Return a link's price: the largest total that the receivers of any one multicast group quote for it."""
     members = next(iter(contracts.values())).groups[name].values()
     return max(math.fsum(step.tables[name][j][Q1] for j in group) for group in members)
 
 
 def test_two_members_of_a_group_close_the_gap_of_its_price_twice():
-    # On l1, the groups A = {a1, a2}, B = {a3, a4} and C = {a5} quote totals of 3, 2 and 1. Each member of A
-    # assumes that the other keeps its price, and quotes q1 = wbar - 1.5 = 0. A's total thus falls from 3 to
-    # 0, overshooting 1.5. With G members, w - wbar is multiplied by 1 - G, ignoring the small slack terms.
+    # On link l1, the groups A = {a1, a2}, B = {a3, a4} and C = {a5} quote total prices of 3, 2 and 1. Group A
+    # should match the others' mean of 1.5. Each of its members assumes that the other keeps its price, and
+    # quotes 0, so A's total overshoots to 0. With G members, the group's error is multiplied by 1 - G,
+    # ignoring the small tax terms for unused capacity.
     contracts = instances.tree(eta=1e-9, xi=1e-9)
     said = {"a1": 1.5, "a2": 1.5, "a3": 1.0, "a4": 1.0, "a5": 1.0}
     tables = {
@@ -139,7 +145,7 @@ def test_linear_prices_that_start_too_high_creep_down():
     prices = [max(entry[1] for entry in step.tables["row"].values()) for step in steps]
     assert all(b <= a for a, b in itertools.pairwise(prices))
     assert 1.599 < prices[-1] < 1.7
-    # Convergence is slow, because the price falls in proportion to the square of the remaining slack.
+    # Convergence is slow, because the price falls in proportion to the square of the unused capacity.
     assert max(distances(contracts, steps)[80:]) > 1e-2
 
 

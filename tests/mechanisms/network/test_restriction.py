@@ -1,4 +1,6 @@
-"""Restricting an agent's input to some agents gives the same input as a scenario with only those agents."""
+"""Test that removing departed agents from an agent's private input gives the same input as a scenario written
+without them.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +117,7 @@ def test_a_group_with_one_member_left_is_none_and_its_rows_are_only_those_with_a
     scenario = load_scenario("network-microgrid-7")
     own = scenario.utilities["bakery"]
     left = among("bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"})
-    # The bakery was in the row "branch" only because it shared the battery with house-1.
+    # The bakery took part in the constraint "branch" only because it shared the battery with house-1.
     assert own["group"]["name"] == "battery"
     assert left["group"] is None
     assert sorted(own["rows"]) == ["branch", "transformer"]

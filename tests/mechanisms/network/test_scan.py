@@ -1,4 +1,6 @@
-"""The vectorised payoffs agree with the contracts, and the search matches a fine grid."""
+"""Test that the vectorised payoffs equal those from the mechanisms' tax rules, and that the best-response
+search does as well as a fine grid of demands.
+"""
 
 from __future__ import annotations
 

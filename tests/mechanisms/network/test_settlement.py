@@ -1,4 +1,6 @@
-"""The settlement makes taxes with strong balance sum to zero, without changing the allocation."""
+"""Test the settlement, the last exchange of a network run. With strong budget balance it must make the taxes
+sum to zero, without changing the allocation.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ def loaded(name, *overrides):
 
 @cache
 def played(name, *overrides):
-    """Run a scenario, and return its contracts, its results, and the message kind of each round."""
+    """Run a scenario. Return the agents' tax rules, their results, and the kind of message sent in each
+    round.
+    """
     scenario = loaded(name, *overrides)
     parts, kinds = scenario.parts("test"), []
     ended = lockstep.run(
@@ -56,7 +60,7 @@ def test_taxes_with_strong_balance_add_up_to_rounding(name):
     _, results, kinds = played(name)
     assert all(r.satisfied for r in results.values())
     assert imbalance(results) <= 1e-14
-    # The settlement is exactly one exchange, at the end of the run.
+    # The final taxes take exactly one exchange of quotes (``depth`` rounds), at the end of the run.
     depth = next(iter(results.values())).depth
     assert kinds[-depth:] == ["settlement"] * depth
     assert kinds.count("settlement") == depth
@@ -144,7 +148,8 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
 
 
 def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
-    # At this loose tolerance, stopping on accuracy alone would leave a slack penalty that is not refunded.
+    # At this loose tolerance, stopping as soon as the allocation is accurate would leave a penalty for unused
+    # capacity that is not refunded.
     contracts, results, _ = played(
         "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
     )
