@@ -1,4 +1,6 @@
-"""Voting and allocation as problems for generic APEX, and faulty optimisers."""
+"""Test inputs for the generic APEX mechanism: a voting problem, an allocation problem and faulty
+optimisers.
+"""
 
 import itertools
 

@@ -33,12 +33,16 @@ def rules(delta, *, endless=False, stages=3, prior=0.5, priors=None, players=("a
 
 
 def terms(**more):
-    """Return the solver settings that ``rules`` produces."""
+    """Return the equilibrium solver's settings for the public-good test game, with overrides from
+    ``more``.
+    """
     return SolverSettings.of(rules(0.0, **more))
 
 
 def drawn_game(seed, agents=2, *, moving=True):
-    """Return a random game with two types and actions per agent, whose rewards depend on all of them."""
+    """Return a random game in which each agent has two types and two actions. Every reward depends on the
+    types and actions of all agents.
+    """
     rng = np.random.default_rng(seed)
     ids = tuple("abcd"[:agents])
     kernels = []

@@ -1,4 +1,4 @@
-"""Small problems over goods with quadratic or linear utilities, in any unit."""
+"""Test helpers that build small allocation problems with quadratic or linear utilities, in chosen units."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ import vicinal
 
 
 def scenario(theta, sigma, capacity=None, *, summary=False, amount=1.0, money=1.0, at_most=None, **bounds):
-    """Return a scenario on a path. Without a capacity the good is public."""
+    """Return a scenario in which agents on a path graph divide ``capacity`` units of a private good. If
+    ``capacity`` is None, they choose the level of a public good instead.
+    """
     ids = [f"a{k}" for k in range(len(theta))]
     environment = {"kind": "public-goods"} if capacity is None else {"capacities": [capacity * amount]}
     for key, values in bounds.items():
@@ -27,7 +29,7 @@ def scenario(theta, sigma, capacity=None, *, summary=False, amount=1.0, money=1.
 
 
 def random_problem(seed):
-    """Return arguments of ``scenario`` with round numbers, so that ties and corners are common."""
+    """Return random arguments for ``scenario``. Round numbers make ties and solutions at bounds common."""
     rng = np.random.default_rng(seed)
     n = int(rng.integers(2, 6))
     floors = rng.choice([0.0, 0.0, 1.0, -2.0], n)
@@ -44,7 +46,7 @@ def random_problem(seed):
 
 
 class Bent:
-    """A user's utility with v'(x) = money (3 - x - tanh x)."""
+    """A user-defined, non-quadratic utility whose derivative is ``money * (3 - x - tanh(x))``."""
 
     def __init__(self, money):
         self.money, self.curvature = money, (money, 2.0 * money)

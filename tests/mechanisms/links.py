@@ -1,4 +1,4 @@
-"""Bandwidth instances with known round counts, and helpers to load and run them."""
+"""Bandwidth allocation problems whose convergence times are known, and test helpers to load and run them."""
 
 import json
 
@@ -30,7 +30,9 @@ DRAWN = {"rand10x8": (10, 8, 1), "rand30x20": (30, 20, 2)}
 
 
 def scenario(folder, name, rho=0.0, mechanism="trading-post", environment=None, **more):
-    """Load a named instance as a scenario. Further keywords go into [mechanism]."""
+    """Load the bandwidth problem ``name`` as a scenario. Extra keywords go into its [mechanism] section,
+    except ``tolerance``, ``rounds`` and ``links``, which set the stopping rule and the topology.
+    """
     if name in DRAWN:
         agents, links, seed = DRAWN[name]
         given = {"draw": {"agents": agents, "links": links}, "seed": seed}
@@ -65,7 +67,9 @@ def play(loaded):
 
 
 def first_within(rounds, optimum, accuracy):
-    """Return the first bidding round with all amounts within ``accuracy``. Opening bids are round 0."""
+    """Return the first bidding round in which every agent's relative error from ``optimum`` is below
+    ``accuracy``, or None if there is none. The opening bids are round 0.
+    """
     for k, row in enumerate(rounds):
         if max(abs(row[i] / u - 1.0) for i, u in optimum.items()) < accuracy:
             return k

@@ -30,7 +30,9 @@ def play(source, changes=(), seed=None):
 
 
 def tight(suppliers: int, consumers: int):
-    """Build a near-worst-case market, using the supply s and price p from the proof of the bound."""
+    """Return the players of a market whose equilibrium welfare is close to the proved lower bound. The supply
+    s and the price p come from the proof of that bound.
+    """
     s = {2: 0.566811745424, 3: 0.638593901443}[suppliers]
     p = {2: 0.641305409, 3: 0.618484740}[suppliers]
     slope, first = p / (s * (1 + s / (suppliers - 1))), suppliers * (1 - p)
@@ -55,7 +57,9 @@ def scenario(tmp_path, players, **more):
 
 
 def program(loaded, *, strategic):
-    """Solve for the optimum with cvxpy, or for the equilibrium, which maximises a modified objective."""
+    """Return a market's optimal amounts and price, computed with cvxpy. If ``strategic`` is true, return its
+    Nash equilibrium instead, which maximises a modified welfare function.
+    """
     import cvxpy as cp
 
     own = {i: u for i, u in loaded.utilities.items() if u["role"] != "resource"}
@@ -65,14 +69,16 @@ def program(loaded, *, strategic):
     for i, u in own.items():
         if "valuation" in u:
             a, k = u["valuation"]["weight"], u["valuation"]["scale"]
-            # The integral of V'(x) (1 - x/R), where V' = a/(k+x).
+            # A strategic consumer's term is the integral of V'(x) (1 - x/r), with the marginal value V'(x) =
+            # a/(k+x) and r suppliers.
             more = (1 + k / r) if strategic else 1.0
             worth.append(a * more * cp.log(1 + x[i] / k) - (a * x[i] / r if strategic else 0.0))
         else:
             constraints.append(x[i] <= 1)
             cost, e = u["cost"], u["cost"].get("exponent", 2.0)
             c = cost.get("factor", cost.get("slope", 0.0) / 2)
-            # The integral of C'(s) (1 + s/(R-1)), where C' = c e s^(e-1).
+            # A strategic supplier's term is the integral of C'(s) (1 + s/(r-1)), with the marginal cost C'(s)
+            # = c e s^(e-1) and r suppliers.
             extra = c * e / (e + 1) / (r - 1) * cp.power(x[i], e + 1) if strategic else 0.0
             worth.append(-c * cp.power(x[i], e) - extra)
     clears = sum(x[i] if "valuation" in own[i] else -x[i] for i in own) == 0

@@ -30,7 +30,7 @@ sizes = st.tuples(st.integers(2, 5), st.sampled_from((1, 3, 10, 10**9)), st.inte
 @settings(max_examples=80)
 @given(sizes)
 def test_the_first_of_all_optimal_assignments_and_what_each_place_costs(drawn):
-    """Small ranges of weights produce many ties."""
+    """Test the optimal assignment and its VCG prices against enumeration, on weights with many ties."""
     n, high, seed = drawn
     rng = np.random.default_rng(seed)
     own, others = rng.integers(0, high, (n, n), endpoint=True), rng.integers(0, high, (n, n), endpoint=True)
@@ -49,8 +49,10 @@ def test_the_first_of_all_optimal_assignments_and_what_each_place_costs(drawn):
     for i, j in enumerate(found.column):
         lone = weights.copy()
         lone[i] = others[i]
-        assert rows[i, j] == best(lone) - (max(sums) - own[i, j])  # the price equals the externality
-        assert own[i, j] - rows[i, j] == max(own[i] - rows[i])  # the assigned column maximises net utility
+        # An agent's price equals the welfare that its presence costs the other agents.
+        assert rows[i, j] == best(lone) - (max(sums) - own[i, j])
+        # At these prices, the agent's assigned item maximises its value minus its payment.
+        assert own[i, j] - rows[i, j] == max(own[i] - rows[i])
 
 
 def test_weights_that_doubles_cannot_add_are_refused():

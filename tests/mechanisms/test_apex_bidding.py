@@ -35,7 +35,7 @@ def test_a_mark_tells_rules_rounds_and_sums_apart():
     st.sampled_from((0.3, 1.0, 20.0)),
 )
 def test_no_rule_overdraws_whatever_it_is_charged(rule, lag, seed, beta):
-    """Most bids are charged their upper bound, which is the worst case for the budget."""
+    """Test that no bidding rule exceeds the token budget, even if most bids incur their maximum charge."""
     rng = random.Random(seed)
     terms = BiddingRules(
         200, 1.0, 50.0, rng.choice((1e-3, 1.0, 50.0)), rng.choice((None, 30.0)), 50.0, 0.5, lag

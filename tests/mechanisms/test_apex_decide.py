@@ -1,4 +1,4 @@
-"""Tests of `vicinal decide` and of forbidden pairs."""
+"""Test the command `vicinal decide`, and assignments in which some pairings are forbidden."""
 
 import itertools
 import json

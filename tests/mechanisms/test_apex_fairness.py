@@ -1,4 +1,6 @@
-"""Equal treatment, independence of units, corner cases, and checks that can fail."""
+"""Test that APEX treats identical agents equally, does not depend on units and handles corner cases, and that
+its checks reject wrong results.
+"""
 
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -26,7 +28,7 @@ SCORES = {
 
 
 def play(kind, scores, environment=None, defaults=2, **mechanism):
-    """Return the scenario and the finished run."""
+    """Run APEX in lockstep with one agent per row of ``scores``. Return the scenario and the finished run."""
     rows = {f"a{k:02d}": list(row) for k, row in enumerate(scores)}
     data = {
         "defaults": defaults,
@@ -105,7 +107,8 @@ def test_a_voter_beside_an_indifferent_one_buys_one_token_of_divergence():
     result = judged(*play("alternatives", [[0, 5, 0], [1, 1, 1]]))
     lottery = np.array(result.allocation["a01"])
     assert lottery.argmax() == 1
-    assert lottery @ np.log(3 * lottery) == pytest.approx(1.0, abs=0.01)  # KL from uniform; beta is 1
+    # With beta = 1, one token buys a KL divergence of 1 between the lottery and the uniform distribution.
+    assert lottery @ np.log(3 * lottery) == pytest.approx(1.0, abs=0.01)
     assert result.spent["a01"] == pytest.approx(0.0, abs=1e-9)
     assert result.passed
 

@@ -1,4 +1,6 @@
-"""APEX around a user's optimiser agrees with the special cases and names faulty optimisers."""
+"""Test that APEX with a user-supplied optimiser agrees with the built-in voting and allocation mechanisms,
+and that it reports faulty optimisers.
+"""
 
 import networkx as nx
 import numpy as np
@@ -41,7 +43,7 @@ def run(out, mechanism, **keys):
 def test_runs_agree_with_the_special_cases(problem, name, keys, tmp_path):
     generic, special = (run(tmp_path / str(k), m, start=2.0, **keys) for k, m in enumerate((problem, name)))
     for agent in special.allocation:
-        # The special cases round utilities to 2^-20.
+        # Allow small differences, because the built-in mechanisms round utilities to multiples of 2^-20.
         assert generic.allocation[agent] == pytest.approx(special.allocation[agent], abs=1e-5)
         assert generic.spent[agent] == pytest.approx(special.spent[agent], abs=1e-3)
         assert generic.bound[agent] >= max(special.bounds[agent] - 1e-5, generic.regret[agent])

@@ -1,4 +1,6 @@
-"""Test allocation and matching: known equilibria, independence of the graph, and valid certificates."""
+"""Test that APEX allocation and matching reach known equilibria, do not depend on the communication graph,
+and correctly bound the gain from misreporting.
+"""
 
 import networkx as nx
 import numpy as np
@@ -23,7 +25,9 @@ RULES = {
 
 
 def play(graph, scores, sides=None, alone=None, **rules):
-    """Run in lockstep, and return the agents' results and a replay."""
+    """Run APEX allocation in lockstep, or matching if ``sides`` is given. Return the agents' results and a
+    central replay of the run from their bids.
+    """
     names = [f"a{k:02d}" for k in range(len(graph))]
     near = {names[i]: tuple(sorted(names[j] for j in graph[i])) for i in graph}
     shared = {"sides": sides} if sides else {}
@@ -38,8 +42,10 @@ def play(graph, scores, sides=None, alone=None, **rules):
 
 
 def test_prices_and_lotteries_that_are_a_competitive_equilibrium_are_known_for_one():
-    """Two agents value the items at (11, 9, 14, 0) and two at (0, 0, 10, 0). Of the two equilibria, only one
-    has prices that arise as VCG prices of some bids.
+    """Test two known competitive equilibria of a market with four agents and four items.
+
+    Two agents value the items at (11, 9, 14, 0) and two at (0, 0, 10, 0). Only the second equilibrium has
+    prices that arise as the VCG prices of some bids.
     """
     utilities = np.array([[11, 9, 14, 0]] * 2 + [[0, 0, 10, 0]] * 2, float)
     plain = np.array([[0.5, 0.5, 0, 0]] * 2 + [[0, 0, 0.5, 0.5]] * 2)
@@ -74,7 +80,8 @@ def test_twenty_agents_come_close_to_equal_incomes():
 def test_the_outcome_hangs_on_the_bids_and_not_on_the_graph(sides):
     rng = np.random.default_rng(3)
     widths = [5] * 5 if sides is None else [3, 3, 2, 2, 2]
-    scores = [rng.integers(0, 4, k).astype(float).tolist() for k in widths]  # many ties
+    # Small integer scores produce many ties.
+    scores = [rng.integers(0, 4, k).astype(float).tolist() for k in widths]
     found = [play(g, scores, sides, rounds=40)[0] for g in (nx.cycle_graph(5), nx.star_graph(4))]
     for agent, one in found[0].items():
         other = found[1][agent]
@@ -101,7 +108,9 @@ def test_no_false_report_beats_the_certificate(sides):
 
 
 def test_two_pairs_that_want_the_same_partner_take_turns():
-    """Both hospitals want the second doctor, both doctors the first hospital."""
+    """Test that every agent gets its favourite partner half of the time, when both hospitals prefer the same
+    doctor and both doctors prefer the same hospital.
+    """
     sides = [["a00", "a01"], ["a02", "a03"]]
     scores = [[0.0, 1.0], [0.0, 1.0], [1.0, 0.0], [1.0, 0.0]]
     results, _ = play(nx.cycle_graph(4), scores, sides, rule="mult", rounds=1000)

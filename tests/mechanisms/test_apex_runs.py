@@ -1,4 +1,6 @@
-"""Test complete APEX runs: invalid scenarios, faults, departures and the reproduction."""
+"""Test complete APEX runs: invalid scenarios, faults, agents that leave, and reproducing published
+results.
+"""
 
 import json
 

@@ -13,7 +13,9 @@ from vicinal.mechanisms.apex.transport import decompose, solve
 @pytest.mark.parametrize("kind", ["entropy", "log", "inv"])
 @pytest.mark.parametrize("beta", [2.0, 0.1])
 def test_a_lottery_is_the_optimum(kind, beta):
-    """Check the first-order conditions: each marginal weight is a row price plus a column price."""
+    """Test that the regularised assignment lottery satisfies the first-order optimality conditions: each
+    entry of the objective's gradient is the sum of a row multiplier and a column multiplier.
+    """
     rng = np.random.default_rng(0)
     weights = rng.uniform(0, 5, (3, 4, 4))
     chances, values = solve(weights, kind, beta)
@@ -47,7 +49,10 @@ def test_what_is_drawn_has_the_chances_of_the_lottery():
 
 
 def test_two_pairs_bid_what_the_closed_form_says():
-    """If all agents bid c, each pays 2 beta log cosh(c / (4 beta)). At equilibrium this equals one token."""
+    """Test that bids in a symmetric two-by-two matching converge to their closed-form equilibrium.
+
+    If all agents bid c, each pays 2 beta log cosh(c / (4 beta)). At equilibrium this equals one token.
+    """
     sides, beta = [["a00", "a01"], ["a02", "a03"]], 0.5
     scores = [[0.0, 1.0], [0.0, 1.0], [1.0, 0.0], [1.0, 0.0]]
     more = {"regulariser": "entropy", "beta": beta, "rule": "mult"}

@@ -1,4 +1,6 @@
-"""Test voting: charges against an independent solver, independence of the graph, and valid certificates."""
+"""Test that APEX voting charges what an independent solver computes, does not depend on the communication
+graph, and correctly bounds the gain from misreporting.
+"""
 
 import itertools
 from dataclasses import replace
@@ -46,7 +48,9 @@ def vote(parts, life=voting):
 
 
 def test_a_charge_is_what_the_others_lose():
-    """Compare with the definition of the VCG charge, using an independent solver for each optimum."""
+    """Test that a voter's charge equals the welfare that it costs the others (VCG), as computed
+    with SciPy.
+    """
     from scipy.optimize import minimize
 
     rng, beta = np.random.default_rng(2), 3.0
@@ -112,8 +116,8 @@ def test_every_wave_sets_out_in_a_step_of_its_own_and_in_time(rounds, lag, depth
 
 
 def test_a_crowd_decides_in_every_round_of_messages():
-    """With 1,000 voters on a binary tree, one aggregation takes 18 message rounds, so it must be
-    pipelined.
+    """Test that pipelining fits 1,000 voting rounds into fewer than 1,500 message rounds. With 1,000 voters
+    on a binary tree, summing the votes once takes 18 message rounds.
     """
     terms, _ = terms_of({**RULES, "rounds": 1000, "lag": None}, 1000)
     assert Schedule(terms.rounds, terms.lag, 9, terms.patient).steps < 1500
@@ -165,7 +169,9 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
 
 
 def test_the_compromise_wins():
-    """Two voters prefer the first alternative and two the third, but all rate the second nearly as highly."""
+    """Test that the second alternative wins when voters are evenly split between the first and the third, but
+    all rate the second almost as highly as their favourite.
+    """
     scores = [[1.0, 0.8, 0.0]] * 2 + [[0.0, 0.8, 1.0]] * 2
     results = vote(parts_of(nx.cycle_graph(4), scores, beta=1.0, rounds=400))
     assert results["a00"].allocation[1] > 0.99
@@ -180,7 +186,7 @@ def test_whoever_is_indifferent_pays_nothing_and_counts_for_nothing():
 
 
 def altering(part, steps):
-    """Run a voter that broadcasts altered sums but uses the correct ones itself."""
+    """Run a cheating voter that broadcasts altered vote totals but uses the correct totals itself."""
     inner = voting(part)
     say = next(inner)
     for step in itertools.count():
@@ -211,7 +217,7 @@ def test_whoever_alters_a_sum_on_its_way_down_is_named_by_everybody(graph):
 
 
 def two_faced(part, steps, trusting):
-    """Run a voter that sends an altered sum to one neighbour and the correct sum to the others."""
+    """Run a cheating voter that sends altered vote totals to one neighbour and correct ones to the others."""
     inner = voting(part)
     say = next(inner)
     for step in itertools.count():
@@ -227,8 +233,8 @@ def two_faced(part, steps, trusting):
 
 
 def test_whoever_tells_neighbours_different_things_is_named_though_it_accuses_another():
-    """On a ring of five, a01 sends different sums to a02 and a00, and then accuses a02 of altering
-    the sum.
+    """Test that all agents identify a cheater that blames its victim. On a ring of five, a01 sends different
+    vote totals to a02 and a00, and then accuses a02 of altering them.
     """
     parts = parts_of(nx.cycle_graph(5), SCORES)
     lives = {i: voting(p) if i != "a01" else two_faced(p, range(60, 80), "a02") for i, p in parts.items()}

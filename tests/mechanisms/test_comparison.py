@@ -1,4 +1,4 @@
-"""The comparison that all judges share."""
+"""Test the relative-error functions that all mechanisms use to compare results with expected values."""
 
 import math
 

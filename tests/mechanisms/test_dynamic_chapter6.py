@@ -16,7 +16,7 @@ def test_published_numbers_are_held_against_ours(tmp_path, capsys, monkeypatch):
     verdicts = {(line["where"], line["claim"]): line["verdict"] for line in said["lines"]}
     assert verdicts["Fig. 20", "low cost, delta = 0"] == "same"
     assert verdicts["Fig. 21, 23", "pi_1 = 0.9, low cost: waits up to a pi_2"] == "same"
-    # Every claim that differs must be a known discrepancy with an explanation.
+    # Every published claim that differs from the computed result must be a known, explained discrepancy.
     differing = [line for line in said["lines"] if line["verdict"] == "differs"]
     assert {line["where"] for line in differing} == {"Fig. 22", "Fig. 24", "5, values", "5, learning"}
     assert all(line["known"] and line["note"] for line in differing)

@@ -23,7 +23,8 @@ AT = np.arange(11) / 10
 
 
 def table(delta, **more):
-    """Solve the endless game, and return the tables, their verification and four (11, 11) arrays.
+    """Solve the infinite-horizon public-good game with the discount factor ``delta``. Return the equilibrium
+    tables, the result of verifying them, and four arrays over the 11 x 11 grid of beliefs.
 
     The arrays hold player 1's contribution probabilities and then its values, each for high and low cost.
     """
@@ -53,7 +54,8 @@ def test_diagonal_at_one_half_is_that_of_the_measured_table():
     assert found.residual <= 1e-6
     assert not high.any()
     assert np.diag(low).round(4).tolist() == [0.8, 0.7407, 0.8333, 0.9524, *[1.0] * 7]
-    # The region in which a low-cost agent waits, and so imitates a high cost, grows with delta.
+    # A low-cost agent may imitate a high-cost one by not contributing. The set of beliefs at which it does so
+    # grows with the discount factor.
     assert (low[4:10, :4] == 0.0).all()
     assert (low[4:10, 4:] == 1.0).all()
 
@@ -66,14 +68,17 @@ def test_patient_agents_have_an_equilibrium_at_every_belief():
     printed = [0.14, 0.15, 0.18, 0.21, 0.33, 0.39, 0.54, 0.76, 1.0]
     assert np.diag(low)[1:10].round(2).tolist() == printed
     below = np.tril_indices(10, -1)
-    assert not low[below].any()  # the agent believed more likely to have a high cost waits
+    # The agent that is believed more likely to have a high cost does not contribute.
+    assert not low[below].any()
     assert (cheap.min(), cheap.max()) == pytest.approx((0.8, 1.0), abs=1e-6)
-    # Exact for every delta: grid indices of the two beliefs -> values of the low-cost and high-cost types.
+    # These payoffs are exact for every discount factor. Keys are the grid indices of the two beliefs, and
+    # values are the payoffs of the low-cost and the high-cost type.
     exact = {(10, 10): (0.8, 0.0), (10, 0): (1.0, 1.0), (0, 10): (0.8, 0.0), (0, 0): (0.8, 0.8)}
     for at, (mine, theirs) in exact.items():
         assert (cheap[at], expensive[at]) == pytest.approx((mine, theirs), abs=1e-6)
     theta = book.tables[0].theta.reshape(11, 11, 2, 4)
-    assert (theta[..., 0, :] == theta.transpose(1, 0, 2, 3)[..., 1, :]).all()  # symmetric, bit for bit
+    # Swapping the two players gives bit-identical strategies.
+    assert (theta[..., 0, :] == theta.transpose(1, 0, 2, 3)[..., 1, :]).all()
 
 
 def test_beliefs_without_an_equilibrium_are_named_with_the_best_residual():
@@ -137,7 +142,8 @@ def test_nobody_gains_by_any_strategy_where_an_equilibrium_was_found(seed):
     game, first = book.game, everything.stages[0][0]
     for kind in (0, 1):
         best = -np.inf
-        for plan in itertools.product((0, 1), repeat=5):  # the first action, and one after each profile
+        # A plan is a first action, and a second action for each of the four outcomes of the first stage.
+        for plan in itertools.product((0, 1), repeat=5):
             worth = 0.0
             for theirs, action in itertools.product((0, 1), repeat=2):
                 p = first.pi[1][theirs] * first.gamma[1][theirs, action]

@@ -29,7 +29,8 @@ from vicinal.runner.commands.cli import main
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
-PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}  # w only relays
+# agent w does not play; it relays messages between a and b
+PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}
 
 
 def parts(contract, types=(1, 1), seed=0):
@@ -103,7 +104,8 @@ def test_a_table_that_is_no_equilibrium_of_the_game_is_not_believed():
     told = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
-    told["a"] = replace(told["a"], contract=other)  # agent a is the solver
+    # Agent a computes the equilibrium for all agents, so give it the wrong game.
+    told["a"] = replace(told["a"], contract=other)
     with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ away from those of the prescriptions"):
         played({i: told[i] for i in ("w", "b", "a")})
 
@@ -135,7 +137,8 @@ def test_a_liar_is_believed_by_its_actions():
     assert honest.actions[0] == (1, 1)
     lying = played(told, lambda part: acting(part, None, First(1.0)) if part.agent == "a" else play(part))
     assert lying.results["a"].actions[0] == (0, 1)
-    assert lying.results["a"].beliefs[1][0] == (1.0, 0.0)  # all agents infer a high cost
+    # Agent a did not contribute, so all agents infer that its cost is high.
+    assert lying.results["a"].beliefs[1][0] == (1.0, 0.0)
 
 
 def test_no_strategy_gains_while_the_others_keep_to_the_equilibrium(tmp_path):
@@ -158,7 +161,9 @@ def test_bundled_scenarios_keep_their_promises(name, tmp_path):
 
 
 def test_an_endless_game_gets_no_tick_for_a_gain_between_grid_points(tmp_path):
-    """With delta = 0.95 and a prior of 0.5, the game reaches beliefs between the grid points."""
+    """Test that the best-deviation check is reported as not applicable if play reaches beliefs between the
+    solver's grid points. This happens with a discount factor of 0.95 and a prior of 0.5.
+    """
     even = ["environment.prior=[0.5, 0.5]", "environment.priors={}"]
     found = run(
         "contribution-endless-ring-6", overrides=even, lockstep=True, plot=False, out=tmp_path / "run"

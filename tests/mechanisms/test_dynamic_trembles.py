@@ -1,4 +1,6 @@
-"""Solving for the beliefs after unexpected actions finds equilibria that keeping the prior rules out."""
+"""Test that solving for the beliefs after off-equilibrium actions finds equilibria in a game that has none
+when such actions leave beliefs unchanged.
+"""
 
 from dataclasses import replace
 
@@ -14,7 +16,8 @@ def test_game_refused_under_keep_is_solved_at_every_grid_point():
     )
     assert kept.verify().residual > 0.01
     assert solved.verify().residual < 1e-9
-    # At the belief that had no equilibrium, recompute the action values from the updates used in play.
+    # Start from the belief at which the rule "keep" found no equilibrium. Recompute each action's value with
+    # the belief updates used in play, and check that no agent gains by deviating.
     book = replace(solved, game=replace(game, prior=kept.verify().at))
     tree = reach.reach(book)
     (root,), following = tree.stages

@@ -50,7 +50,8 @@ def room(setting, beliefs=TEN, agents=100):
     ("eps", "printed"), [(0.0, "13.6628"), (0.025, "4.4119"), (0.1, "0.8713"), (0.19, "0.0483")]
 )
 def test_what_incentives_leave_free_is_as_printed(eps, printed):
-    assert f"{2 * room(GRID.at(eps)):.4f}" == printed  # the total slack A; each type gets half
+    # The published figure is the total slack of both types' incentive constraints; each type has half.
+    assert f"{2 * room(GRID.at(eps)):.4f}" == printed
 
 
 def test_incentives_vanish_with_the_reaction_to_types():
@@ -108,7 +109,7 @@ def games(draw):
 @LAWS
 @given(games(), st.sampled_from(("balanced", "least", "ex-post", "interim")))
 def test_no_selection_of_taxes_rewards_a_lie(game, selection):
-    """Check the incentive constraints directly, for every kind of tax."""
+    """Test that no type gains in expectation by misreporting, under each rule for choosing the taxes."""
     setting, beliefs, agents = game
     if room(setting, beliefs, agents) < 0.0:
         return
@@ -129,7 +130,7 @@ def test_no_selection_of_taxes_rewards_a_lie(game, selection):
     try:
         honest = [paid(k, k) for k in (0, 1)]
     except expected.NotTruthful:
-        return  # the high type's rent would require negative taxes
+        return  # only negative taxes could keep the high type truthful, so there is nothing to test
     assert honest[0] >= paid(0, 1) - 1e-9
     assert honest[1] >= paid(1, 0) - 1e-9
     every = [(n, p, taxes(n)) for n, p in everybody(beliefs, agents).items()]
@@ -158,7 +159,9 @@ CORN = {
 
 @pytest.mark.parametrize(("agents", "types"), CORN)
 def test_balance_costs_no_room_where_types_are_independent(agents, types):
-    """The closed form and the full linear program both give the published incentive slack."""
+    """Test that a closed form and a linear program both give the published margin by which truthful reports
+    beat lies under budget-balanced taxes.
+    """
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), CORN[agents, types], strict=True):
         setting = SharingProblem("corn", types, eps)
@@ -168,7 +171,9 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
 
 
 def joint(agents, prior):
-    """Return the ``corn`` game with eps = 0.05, types (1, 3), and this common prior over type profiles."""
+    """Return a sharing game with the valuation "corn", the fairness weight 0.05 and the types 1 and 3. All
+    agents have the same ``prior`` over type profiles.
+    """
     game = profiles(SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), agents)
     common = dict(zip(game.profiles, prior, strict=True))
     return Profiles(game.types, game.worth, [common] * agents)
@@ -192,7 +197,9 @@ def test_drawn_priors_of_two_are_not_identified_and_of_three_are():
 
 
 def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
-    """For symmetric agents, taxes by type counts give as much incentive slack as taxes by identity."""
+    """Test that anonymous taxes, which depend on how many agents report each type, reward truthful reports by
+    the same margin as agent-specific taxes when agents are symmetric.
+    """
     setting, beliefs = SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((0.6, 0.4), ((0.8, 0.2), (0.3, 0.7)))
     table = tables.solve(setting, beliefs, 4)
     assert tables.fault(setting, beliefs, 4, table) is None
@@ -216,7 +223,9 @@ def test_whoever_solves_wrongly_is_named_by_all(monkeypatch):
 
 
 def test_a_lie_does_not_pay_on_average_over_all_that_the_others_may_be(tmp_path):
-    """Run the protocol for every type profile, and weight the deviator's gains by their probabilities."""
+    """Test that misreporting loses in expectation, by running the protocol for every type profile and
+    weighting the liar's gains by their probabilities.
+    """
     path = tmp_path / "four.toml"
     path.write_text(
         '[topology]\ngenerator = "ring"\nagents = 4\n[environment]\nkind = "types"\nvaluation = "corn"\n'
@@ -283,7 +292,9 @@ UNIQUE = {
 
 @pytest.mark.parametrize(("agents", "types"), UNIQUE)
 def test_truth_alone_costs_room(agents, types):
-    """Taxes with a unique equilibrium have the published incentive slack."""
+    """Test that taxes which make truthful reporting the only equilibrium reward it by the published
+    margin.
+    """
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), UNIQUE[agents, types], strict=True):
         setting = SharingProblem("corn", types, eps)
@@ -298,10 +309,11 @@ def test_truth_alone_costs_room(agents, types):
 
 
 def test_the_truth_is_the_only_equilibrium_of_three():
-    """Enumerate all pure strategy profiles."""
+    """Test that truthful reporting is the only pure equilibrium of three agents, by trying all strategies."""
     setting, beliefs, agents = SharingProblem("corn", (1.0, 2.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), 3
     table = alone.solve(setting, beliefs, agents)
-    strategies = list(itertools.product((0, 1), repeat=2))  # one report per true type
+    # a strategy gives the reported type for each true type
+    strategies = list(itertools.product((0, 1), repeat=2))
 
     def payoff(agent, own, said, played):
         others_ = [i for i in range(agents) if i != agent]

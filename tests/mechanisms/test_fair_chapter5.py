@@ -12,7 +12,9 @@ from vicinal.runner.commands import cli
 
 @pytest.fixture(scope="module")
 def played(tmp_path_factory):
-    """Run the reproduction only at the ends of the curves and the points that the thesis quotes."""
+    """Run ``vicinal reproduce chapter5``, and return its exit code and output directory. Only the endpoints
+    of each plotted curve and the points quoted in the thesis are computed.
+    """
     out = tmp_path_factory.mktemp("chapter5") / "out"
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(points, "spaced", lambda largest, steps: [0.0, largest])

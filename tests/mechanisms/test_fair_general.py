@@ -1,4 +1,4 @@
-"""Fair sharing with per-agent types, priors and minimums, and a user's valuations."""
+"""Test fair sharing with user-defined valuations and per-agent types, priors and minimum shares."""
 
 import itertools
 from dataclasses import replace

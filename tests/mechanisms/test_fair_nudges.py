@@ -1,4 +1,6 @@
-"""Test the auxiliary message (nudge): its bound, its effect on misreports, and its quantisation."""
+"""Test nudges, the auxiliary messages that agents send in fair sharing besides their types. The tests cover
+the bound on a nudge, its effect on misreporting, and its quantisation.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +48,8 @@ def test_capacity_held_back_changes_what_taxes_have_to_be():
         (0.30, 0.02, 4, ["all say low", "the truth"]),
         (0.25, 0.03, 4, ["the truth"]),
         (0.25, 0.04, 4, ["all say high", "the truth"]),
-        # Without nudges: the tax thresholds at which the direct mechanism gains untruthful equilibria.
+        # In these cases the auxiliary messages (nudges) are negligible. The taxes lie on either side of the
+        # thresholds at which untruthful equilibria appear.
         (0.2777, 1e-9, 1, ["the truth"]),
         (0.2778, 1e-9, 1, ["all say low", "the truth"]),
         (0.1945, 1e-9, 1, ["the truth"]),

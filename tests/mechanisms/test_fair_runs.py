@@ -169,7 +169,9 @@ def test_those_that_are_left_share_anew(tmp_path):
 
 @pytest.mark.processes
 def test_processes_come_to_the_same_as_lockstep(tmp_path):
-    """Shares and taxes agree between both modes when one agent computes the tax table."""
+    """Test that runs in separate processes and in lockstep give the same shares and taxes, in a scenario
+    where one agent computes the taxes for all.
+    """
     over = run("fair-weather-9", hosts=2, out=tmp_path / "over", plot=False)
     alone = run("fair-weather-9", lockstep=True, out=tmp_path / "alone", plot=False)
     assert over.passed

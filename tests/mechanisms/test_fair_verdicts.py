@@ -1,4 +1,6 @@
-"""Verdicts on fair sharing: altered results, efficiency, units and corner cases."""
+"""Test the checks of fair-sharing runs on altered results, inefficient shares, scaled units and
+corner cases.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,9 @@ MECHANISMS = [*({"name": name} for name in ("fair", "clarke", "peak-price", "fai
 
 
 def share(out, mechanism, unit=1.0, **changes):
-    """Run two households. With cost 0.25 the price is 3, shares are 2 and 4, and welfare is 14."""
+    """Run fair sharing between two households, and return the result. With the default cost factor of 0.25,
+    the price is 3, the shares are 2 and 4, and the welfare is 14.
+    """
     environment = {"kind": "types", "valuation": "grid", "types": [4 * unit, 5 * unit], "cost": 0.25}
     scenario = {
         "topology": {"nodes": ["a", "b"], "edges": [["a", "b"]]},

@@ -1,4 +1,6 @@
-"""Loading mechanisms that are bundled, next to a scenario or in a package, and the errors in doing so."""
+"""Test the loading of mechanisms from vicinal itself, from a scenario's folder and from other packages, and
+the errors when loading fails.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +21,16 @@ OWN = Path(__file__).parent / "own"
 
 
 def small(name, plain):
-    """Load a bundled scenario, reduced to few agents and rounds where it allows that."""
+    """Return a built-in scenario's name and overrides that reduce it to few agents and rounds. The overrides
+    are empty if they would make the scenario invalid.
+    """
     chosen = []
     if plain["topology"].get("agents", 0) > 9 and plain["topology"]["generator"] != "explicit":
         chosen.append("topology.agents=7")
-        if "counts" in plain["environment"]:  # the number of agents of each type
+        if "counts" in plain["environment"]:  # the numbers of agents of each type must add up to 7
             chosen.append("environment.counts=[5,2]")
-        if "eps" in plain.get("mechanism", {}):  # reduce eps to a value that is implementable with few agents
+        # Lower the fairness weight eps to a value that can be implemented truthfully with few agents.
+        if "eps" in plain.get("mechanism", {}):
             chosen.append("mechanism.eps=1.0")
     if "rounds" in plain.get("mechanism", {}):
         chosen.append("mechanism.rounds=20")
@@ -37,7 +42,7 @@ def small(name, plain):
 
 
 def smallest():
-    """Return the smallest bundled scenario of each mechanism."""
+    """Return, for each mechanism, its smallest built-in scenario and the overrides that shrink it further."""
     found = {}
     for name, _, path in bundled():
         plain = tomllib.loads(Path(path).read_text("utf-8"))
@@ -50,7 +55,7 @@ def smallest():
     return {played: chosen for played, (_, chosen) in sorted(found.items())}
 
 
-# Multicast equilibria take longest to search, and tests/mechanisms/network covers them.
+# Skip multicast: its equilibria take longest to find, and tests/mechanisms/network covers them.
 CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicast"]
 
 

@@ -1,4 +1,4 @@
-"""Best-response runs that cannot converge stop at all agents together and report why."""
+"""Test that all agents stop together and report the reason when best-response dynamics cannot converge."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
 TRIANGLE = ('topology={generator="complete", agents=3}', "utilities={theta=-1.0}")
-# Shares are near 333,333 and messages near 1, so messages carry rounding errors far above their last place.
+# These settings ask for a tolerance below rounding error. Shares are near 333,333 while the numbers in
+# messages are near 1, so messages inherit errors far larger than their own precision.
 BELOW_ROUNDING = (
     "environment.capacities=[1e6]",
     "utilities.sigma={uniform=[666666.0, 666667.0]}",
@@ -54,6 +55,6 @@ def test_a_tolerance_below_rounding_stalls(name, mode):
 
 @pytest.mark.parametrize(("name", "delta"), [("tables", 0.5), ("summary", 4 / (1 + 33**0.5))])
 def test_an_asynchronous_cycle_stalls(name, delta):
-    # At this price scale best response has an eigenvalue of modulus 1.
+    # With this price scale ``delta``, the best-response map has an eigenvalue of modulus 1, so it cycles.
     parts = configure(name, "free", delta, "mechanism.unguaranteed=true")
     assert_stalled(run_agents(parts), "oscillate")

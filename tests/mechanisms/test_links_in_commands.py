@@ -36,7 +36,9 @@ def test_a_mistake_in_an_inner_table_is_told_by_what_that_table_expects(source, 
 
 
 def deviate(tmp_path, *more):
-    """Return a4's gain from also claiming "core", with the others fixed and with the others adapting."""
+    """Return agent a4's gain from falsely claiming to need the link "core": first while the other agents keep
+    their messages fixed, and then when they adapt.
+    """
     out = tmp_path / "out"
     args = [
         "deviate",

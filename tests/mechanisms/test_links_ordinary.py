@@ -1,4 +1,6 @@
-"""The trading post and maxmin on default settings: full links, coefficients, units, stalls and checks."""
+"""Test the trading post and maxmin with default settings. The tests cover fully used links, unequal needs per
+link, scaled units, stall detection and the checks of results.
+"""
 
 import numpy as np
 import pytest

@@ -34,7 +34,8 @@ def test_agents_that_report_nothing_bind_nobody():
 def test_every_equilibrium_of_the_second_mechanism_has_the_largest_least_amount():
     supplies = {"l1": 1.0, "l2": 3.0}
     every = reports_on(supplies)
-    tables = list(itertools.product(every, repeat=2))  # every possible report on both agents
+    # An agent's report names a set of needed links for each of the two agents. List all such reports.
+    tables = list(itertools.product(every, repeat=2))
     for truth in itertools.product(every[1:], repeat=2):
         best = share(supplies, truth)
 

@@ -1,4 +1,6 @@
-"""Goods in any unit, at bounds, with linear costs and with two agents."""
+"""Test that the price search allocates goods optimally, also with scaled units, shares at their bounds,
+linear costs and only two agents.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,8 @@ from vicinal.runner.judge.recorded_run import gather
 
 DISPATCH = ([-0.004, -0.005, -0.01], [-8, -7, -6], 650), {"floors": [50, 50, 20], "ceilings": [400, 400, 150]}
 CHARGERS = ([-0.5] * 4, [30, 28, 4, 3], 22), {"floors": 0, "ceilings": 11}
-# name -> utilities and capacity, bounds, optimal shares, price of the first agent
+# Problems with known solutions, by name. Each entry holds the utilities and capacity, the bounds on shares,
+# the optimal shares, and the price that the first agent faces.
 KNOWN = {
     "dispatch": (*DISPATCH, [2000 / 9, 2500 / 9, 150], -88 / 9),
     "all at a bound": (*CHARGERS, [11, 11, 0, 0], 4),
@@ -90,7 +93,8 @@ def test_the_search_ends_at_the_outcome_of_best_response(name, tmp_path):
 @pytest.mark.parametrize("name", ["dispatch", "interior"])
 def test_single_agents_and_blocks_give_the_same_bits(name, summary, tmp_path):
     problem = scenario(*KNOWN[name][0], **KNOWN[name][1], summary=summary)
-    limit = ["stopping.max_rounds=2"] if name == "interior" else []  # while penalties are not yet 0
+    # Stop the "interior" case early, so that the comparison covers taxes with nonzero penalty terms.
+    limit = ["stopping.max_rounds=2"] if name == "interior" else []
     block, single = (play(problem, tmp_path / how, limit, how) for how in ("lockstep", "virtual"))
     assert (block.allocation, block.taxes, block.rounds) == (single.allocation, single.taxes, single.rounds)
 
@@ -179,4 +183,5 @@ def test_a_misreport_moves_the_search_but_does_not_pay_against_fixed_messages(tm
     assert (*liar.allocation, *liar.price) == pytest.approx((50.0, -35.0))
     payoff = evidence.loaded.family.deviations.unilateral_payoffs(game, evidence.results, ["a0"])["a0"]
     assert payoff(shift(0.0), 1) - payoff(shift(-15.0), 1) == pytest.approx(1000.0)
-    assert payoff(STRATEGIES["exaggerate"](1.25), 1) == pytest.approx(payoff(shift(0.0), 1))  # at its ceiling
+    # Exaggerating its demand changes nothing for a0, whose share is already at its upper bound.
+    assert payoff(STRATEGIES["exaggerate"](1.25), 1) == pytest.approx(payoff(shift(0.0), 1))

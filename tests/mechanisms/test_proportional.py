@@ -23,7 +23,7 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import ScenarioError, load_scenario
 
 LOG = "two-sided-log-15"
-# The accuracy of amounts from a convex program whose objective is solved to about 1e-9.
+# The tolerance for comparing amounts with a convex solver's, whose objective is accurate to about 1e-9.
 SOLVED = 1e-6
 
 
@@ -78,7 +78,8 @@ def test_in_equilibrium_no_bid_of_anybody_pays_more(consumers, suppliers, power)
         others = total - bid
         assert regret(side, bid, others) <= 1e-9 * nash.price
         honest = payoff(side, bid, others)
-        for other in np.linspace(0.0, 3.0 * total, 61):  # independent of the best-response formula
+        # Also try a grid of bids, so that the test does not rely on the best-response formula.
+        for other in np.linspace(0.0, 3.0 * total, 61):
             assert payoff(side, float(other), others) <= honest + 1e-9 * nash.price
 
 

@@ -33,7 +33,9 @@ def seller(slope, capacity=1.0, form="quadratic"):
 
 
 def trade(out, players, name=HUB, **mechanism):
-    """Run players p00, p01, ...; a network is a path of the edges that sellers name, by default one."""
+    """Run a market among ``players``, named p00, p01 and so on, and return the result. For a network market,
+    the edges that the sellers name form a path; by default there is a single edge.
+    """
     players = {f"p{k:02d}": player for k, player in enumerate(players)}
     topology, environment = {"links": "hub"}, {"kind": "two-sided-market", "players": players}
     if name == GOSSIP:

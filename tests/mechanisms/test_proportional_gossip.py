@@ -1,4 +1,4 @@
-"""Tests of the market without a resource agent, in which players sum their bids themselves."""
+"""Test the market in which no single agent collects the bids, and players sum them among themselves."""
 
 from __future__ import annotations
 

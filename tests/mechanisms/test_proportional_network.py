@@ -20,7 +20,9 @@ DIAMOND = "two-sided-network-15"
 
 
 def path(tmp_path, **more):
-    """Build one consumer and two edges in series, each with two suppliers of cost s^2/2."""
+    """Build a network market with one consumer and two edges in series. Each edge has two suppliers, whose
+    cost for an amount s is s^2/2.
+    """
     players = {
         f"{e}-{k}": {"edge": e, "cost": {"form": "quadratic", "slope": 1.0}} for e in "ab" for k in "12"
     }
@@ -81,7 +83,8 @@ def test_the_planner_agrees_with_a_convex_program():
     problem = cp.Problem(cp.Maximize(sum(worth)), rules)
     problem.solve(solver="CLARABEL", tol_gap_abs=1e-11, tol_gap_rel=1e-11, tol_feas=1e-11)
     best = plan(game)
-    assert max(abs(best[i] - s.value) for i, s in x.items()) < 1e-5  # welfare is flat near the optimum
+    # Supplies are compared less strictly than welfare, because welfare is flat near the optimum.
+    assert max(abs(best[i] - s.value) for i, s in x.items()) < 1e-5
     assert play(DIAMOND).optimal_welfare == pytest.approx(problem.value, abs=1e-9)
 
 
@@ -105,7 +108,7 @@ def test_flows_are_as_large_as_they_can_be_and_answers_the_best(capacities, othe
     rest = dict(zip(ARCS, others, strict=True))
     best = sender.best(rest)
     honest = sender.payoff(best, rest)
-    for e in ARCS:  # independent of the best-response formula
+    for e in ARCS:  # perturb each bid, so that the test does not rely on the best-response formula
         for factor in (0.0, 0.5, 0.9, 1.1, 2.0):
             assert sender.payoff({**best, e: factor * best[e]}, rest) <= honest + 1e-9
     assert sender.payoff(dict.fromkeys(ARCS, 0.2), rest) <= honest + 1e-9

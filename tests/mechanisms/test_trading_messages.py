@@ -1,4 +1,4 @@
-"""Tests of the trading post's message validation, and of runs with departures, crashes and loss."""
+"""Test the trading post's message validation, and runs in which agents leave, crash or lose messages."""
 
 from dataclasses import asdict, replace
 
@@ -23,9 +23,9 @@ CONTRACT = {"rho": 0.0, "response": "price", "stopping": {"tolerance": 1e-6}}
         ((0.5, 1.0, 0.5, 0.3), True),
         ((None, 1.0, 0.5, 2.0), True),
         ((1.0 + 1e-12, 1.0, 0.5, 0.3), True),
-        ((1.001, 1.0, 0.5, 0.3), False),  # beyond the budget
+        ((1.001, 1.0, 0.5, 0.3), False),  # the bid costs more than the budget of 1
         ((-0.1, 1.0, 0.5, 0.3), False),
-        ((0.5, 1.0, 0.5, 2.1), False),  # a claim beyond the supply
+        ((0.5, 1.0, 0.5, 2.1), False),  # the bidder claims more than the link's supply of 2
         ((0.5, 0.0, 0.5, 0.3), False),
         ((0.5, 1e-200, 0.5, 0.3), False),  # this amount would overflow the price
         ((0.5, 1.0, 1e-300, 0.3), False),
@@ -43,8 +43,8 @@ def test_a_link_takes_bids_within_budget_and_supply(bid, good):
     ("src", "grants", "good"),
     [
         ("l1", (("l1", 1.0, 1.0, 0.5, 2.0, True),), True),
-        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),  # an unneeded link is allowed
-        ("a2", (("l1", 1.0, 1.0, 0.5, 2.0, True),), False),  # the sender does not hold this link
+        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),  # a price for an unneeded link is accepted
+        ("a2", (("l1", 1.0, 1.0, 0.5, 2.0, True),), False),  # the sender does not manage this link
         ("l1", (("l1", -1.0, 1.0, 0.5, 2.0, True),), False),
         ("l1", (("l1", 1.0, 1.0, 0.5, 0.0, True),), False),
         ("l1", (("l1", 1.0, 1.0, 0.5, 2.0),), False),

@@ -41,7 +41,7 @@ def test_the_optimum_is_that_of_a_convex_program(name, rho):
     ours, prices = optimum.solve(needs, links, rho)
     theirs = by_program(links, needs, rho)
     assert ours == pytest.approx(theirs, rel=1e-6)
-    # The multipliers are normalised so that every agent's budget is 1.
+    # The link prices are scaled so that every agent's optimal amount costs exactly its budget of 1.
     for i, own in needs.items():
         assert math.fsum(prices[j] for j in own) * ours[i] ** (1.0 - rho) == pytest.approx(1.0, abs=1e-9)
 
@@ -122,7 +122,8 @@ def test_most_is_the_supply_where_nobody_else_bids():
 
 # -- protocol runs ---------------------------------------------------------------------------------------
 
-# Rounds until all amounts are within 1e-6 of the optimum, from random opening bids with seed 7.
+# Each case is (problem, rho, mechanism options, rounds). The last entry counts the rounds until all amounts
+# are within 1e-6 of the optimum, starting from random opening bids with seed 7.
 TABLE = [
     ("line3", -10.0, {}, 16),
     ("slack3", 0.5, {}, 22),

@@ -13,7 +13,7 @@ def test_claims_are_judged_from_recorded_runs(tmp_path, capsys):
         "every equilibrium is optimal"
     ]
     assert all((out / name).is_file() for name in ("lies.png", "price-curves.png"))
-    # Evaluate the stored runs again after altering one result. The claim must now fail.
+    # Alter one stored result and evaluate the runs again. The comparison with the paper must now fail.
     path = out / "rho-0-truth" / "result.json"
     changed = json.loads(path.read_text("utf-8"))
     changed["allocation"]["a4"] = [0.5]

@@ -1,4 +1,4 @@
-"""Seeded ``convex`` environments for tests and benchmarks. Days begin at noon."""
+"""Seeded random ``convex`` environments for tests and benchmarks. A simulated day starts at noon."""
 
 import copy
 
@@ -7,7 +7,7 @@ import numpy as np
 
 
 def daily(periods, peak):
-    """Return a profile between 0 and 1 that is highest ``peak`` hours after noon."""
+    """Return a daily cosine curve from 0 to 1, one value per period, that peaks ``peak`` hours after noon."""
     return (1 + np.cos((np.arange(periods) * 24 / periods - peak) * np.pi / 12)) / 2
 
 
@@ -41,7 +41,9 @@ def fleet(count=50, periods=24, seed=0, room=2.6, quadratic=0.0):
 
 
 def feeder(count=30, periods=24, seed=0, room=1.3):
-    """Return devices of every kind under four nested limits."""
+    """Return a power feeder with vehicles, batteries, heat pumps, loads and generators. Four nested groups of
+    these devices each have a limit on their total power.
+    """
     rng, agents = np.random.default_rng(seed), {}
 
     def draw(low, high):
@@ -95,7 +97,9 @@ def feeder(count=30, periods=24, seed=0, room=1.3):
 
 
 def grid(rng, count, periods):
-    """Return generators whose sizes span four decades, and lines with signed coefficients."""
+    """Return a power grid whose generator sizes span four orders of magnitude. Its two line limits weight the
+    agents with both positive and negative coefficients.
+    """
     sizes = (10 ** rng.uniform(-1, 3, count)).tolist()
     agents = {
         f"g{k}": {
@@ -121,7 +125,9 @@ def grid(rng, count, periods):
 
 
 def degenerate(rng, count):
-    """Return whole numbers, which give ties and sets without an interior, and the same limit twice."""
+    """Return a degenerate vehicle-charging problem. Its integer data cause ties and feasible sets without an
+    interior, and its shared limit appears twice.
+    """
     upper = rng.integers(0, count + 3, 4).tolist()
     agents = {
         f"v{k}": {
@@ -141,7 +147,7 @@ def degenerate(rng, count):
 
 
 def sample(seed):
-    """Return a small instance, and units of power and money from 1e-3 to 1e6."""
+    """Return a small random environment, and two factors from 1e-3 to 1e6 for scaling its power and money."""
     rng = np.random.default_rng(seed)
     periods, count = int(rng.choice([6, 12])), int(rng.integers(5, 9))
     environment = (
@@ -154,7 +160,7 @@ def sample(seed):
 
 
 def in_units(environment, power, money):
-    """Return the same problem with every power and every sum of money multiplied."""
+    """Return a copy of the environment with all power scaled by ``power`` and all money by ``money``."""
     environment = copy.deepcopy(environment)
     factors = dict.fromkeys(("power", "energy", "capacity", "start", "low", "high", "ramp"), power)
     factors |= dict.fromkeys(("upper", "lower", "equal", "capacitance"), power)
@@ -168,7 +174,9 @@ def in_units(environment, power, money):
 
 
 def scenario(environment, rule=None, **sections):
-    """Return a scenario on a small world with four neighbours, or on a path for up to four agents."""
+    """Return a scenario for this environment. Agents communicate over a small-world graph of mean degree 4,
+    or over a path if there are at most four of them.
+    """
     ids = list(environment["agents"])
     graph = (
         nx.connected_watts_strogatz_graph(len(ids), 4, 0.2, seed=0) if ids[4:] else nx.path_graph(len(ids))

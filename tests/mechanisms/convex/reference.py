@@ -1,11 +1,15 @@
-"""The central solution by cvxpy, modelled from the documentation and not from the devices' matrices."""
+"""Solve ``convex`` environments centrally with cvxpy, as an independent check. The device models follow the
+documentation and do not use the matrices of the code under test.
+"""
 
 import cvxpy as cp
 import numpy as np
 
 
 def model_device(device, periods, hours):
-    """Return a device's use, its hourly costs summed over the periods, and its constraints."""
+    """Return a device's cvxpy model: its power use, its hourly costs summed over periods, and its
+    constraints.
+    """
     own = {key: np.array(value) if isinstance(value, list) else value for key, value in device.items()}
     use, efficiency, cost = cp.Variable(periods), own.get("efficiency", 1.0), 0.0
     match own["device"]:
@@ -48,7 +52,9 @@ def model_device(device, periods, hours):
 
 
 def solve_centrally(environment, *, overload=False):
-    """Return the least cost, which is infinite without a solution, or else the least overload."""
+    """Return the least total cost, or infinity if the problem is infeasible. With ``overload``, return the
+    least total excess over the shared limits instead.
+    """
     periods, hours = environment.get("periods", 1), environment.get("hours", 1.0)
     tariff = np.full(periods, environment.get("tariff", 0.0))
     models = {i: model_device(own, periods, hours) for i, own in environment["agents"].items()}

@@ -1,4 +1,4 @@
-"""Convex agents reach the central optimum, prove infeasibility, or report a stall."""
+"""Test that agents with convex programs reach the optimum, prove infeasibility, or report a stall."""
 
 import math
 import runpy
@@ -45,7 +45,7 @@ def test_street_has_the_known_answer_also_on_a_lossy_network(rule):
     faults = {
         "loss": 0.1,
         "event": [{"kind": "crash", "agents": ["car"], "at": 0.05, "down": 0.1}],
-    }  # the root
+    }  # the crashed agent, "car", is the root of the spanning tree
     faulty = vicinal.run(
         STREET, overrides={"mechanism.prices": rule, "faults": faults}, virtual=True, plot=False
     )
@@ -187,9 +187,12 @@ def test_overstating_pays_only_during_the_search():
         load(instances.scenario({"agents": agents, "limits": {"balance": {"equal": 0}}}))
     )
     report = experiment(stage, DeviateOptions(("a",), "overstate", (1.5,)))
-    assert report.honest.payoffs["a"] == pytest.approx(25, abs=1e-3)  # sells 5 at 10
-    assert report.points[-1].learning.payoffs["a"] == pytest.approx(32, abs=1e-3)  # sells 4 at 12
-    assert report.points[-1].held["a"] == pytest.approx(-25 / 9, abs=1e-3)  # sells 10/3 at 10
+    # When honest, generator a sells 5 units at the price 10.
+    assert report.honest.payoffs["a"] == pytest.approx(25, abs=1e-3)
+    # If it overstates its costs during the price search, it sells 4 units at the price 12.
+    assert report.points[-1].learning.payoffs["a"] == pytest.approx(32, abs=1e-3)
+    # If it overstates its costs while the price stays at 10, it sells only 10/3 units and earns less.
+    assert report.points[-1].held["a"] == pytest.approx(-25 / 9, abs=1e-3)
 
 
 def test_the_figure_stacks_uses_and_shows_prices():

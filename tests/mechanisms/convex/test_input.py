@@ -1,4 +1,4 @@
-"""Bad convex scenarios are refused before the run, with the key and the cause."""
+"""Test that invalid convex scenarios are rejected before the run, with an error that names key and cause."""
 
 import cvxpy as cp
 import pandas as pd
