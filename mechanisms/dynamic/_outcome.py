@@ -1,4 +1,4 @@
-"""The outcome table of dynamic games."""
+"""Define the columns of the table that shows each player's outcome of a dynamic game."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
-    """Return each player's named action in every stage, and its discounted payoff."""
+    """Return the outcome table's columns: each player's action in every stage, and its discounted payoff."""
     rules = game.rules["game"]
     if rules["kind"] == "contribution":
         actions = _ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])

@@ -1,4 +1,4 @@
-"""Replay a game from all types and secrets, and compare every agent's result with the replay."""
+"""Replay a game from the players' private types and random seeds, and compare their results with it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ROUNDING = 1e-12
 
 
 def replay(game: Game) -> dict[str, Any]:
-    """Return the public fields of ``DynamicGameResult`` for a game in which all players are honest."""
+    """Play the game centrally with honest players, and return the result fields that all agents share."""
     typed, players = payoffs.setting(game)
     solved = solver(game.rules, players)
     book = solved.book()
@@ -66,7 +66,9 @@ def mismatches(run: FinishedRun) -> Iterator[str]:
 
 
 def _difference(path: str, reported: Any, expected: Any, scale: float | None) -> str | None:
-    """Describe the first difference between two nested values. Without a scale they must be equal."""
+    """Describe the first difference between two nested values, or return None. Numbers may differ by rounding
+    error relative to ``scale``; if ``scale`` is None, they must be equal.
+    """
     if isinstance(expected, list | tuple):
         if not isinstance(reported, list | tuple) or len(reported) != len(expected):
             return f"{path} = {reported!r:.60}; expected {len(expected)} entries"

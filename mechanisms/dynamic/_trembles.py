@@ -1,4 +1,5 @@
-"""Represent the belief after an unexpected action by trembles in the prescription.
+"""Define what players believe after an action that should never occur, by giving that action a tiny
+probability (a tremble) for each type.
 
 A tremble is a probability too small to be sampled or to change a payoff. Bayes' rule turns the ratio of the
 types' trembles into a belief, so the policy tables carry these beliefs and every agent verifies them.
@@ -19,25 +20,31 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.arrays import Array
 
-# In each pass, how often the other types tremble relative to one suspected type.
+# The tremble weights to try, one tuple per pass of the search. One type gets the weight 1, and a ratio says
+# how likely every other type is to take an unexpected action by comparison.
 _RATIOS = ((), (0.0,), (0.0, 0.1, 0.3, 0.6))
 _FINE = (np.arange(1, 128) / 128.0) ** 2
 
 
 def add_trembles(gamma: Array, weights: Array) -> Array:
-    """Return a prescription (K, A, M) with trembles of weights (K, M) on the actions that no type plays."""
+    """Return the action probabilities ``gamma`` (types, actions, batch), giving a tiny probability to each
+    action that no type plays. That probability is proportional to ``weights`` (types, batch).
+    """
     return np.where(gamma.any(axis=0), gamma, _TREMBLE * weights[:, None])
 
 
 def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
-    """Yield each player's weights (K, C) in C combinations, from coarse to fine."""
+    """Yield batches of candidate weights, from coarse to fine. A weight is how likely a type is to take an
+    unexpected action. Each batch has one array (types, candidates) per player.
+    """
     for ratios in _RATIOS:
         options = [
             [np.zeros(k), *(np.where(np.arange(k) == x, 1.0, r) for r in ratios for x in range(k))]
             for k in types
         ]
         yield [np.array(own).T for own in zip(*itertools.product(*options), strict=True)]
-    # Where continuation values are steep, few beliefs deter a deviation. Scan one player at a time.
+    # If future payoffs change steeply with the belief, only a narrow range of beliefs deters a deviation.
+    # Scan the weights finely, for one player at a time.
     for player, k in enumerate(types):
         for suspect in range(k):
             weights = [np.zeros((other, _FINE.size)) for other in types]
@@ -47,9 +54,13 @@ def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
 
 
 class TremblingStage(StageGame):
-    """A stage game whose list of beliefs is followed by each player's weights, so that both are batched."""
+    """One stage of a game in which unplayed actions get tiny probabilities (trembles). Each player's tremble
+    weights are appended to the list of beliefs, so that the solver batches both alike.
+    """
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
-        """Return the action values under the beliefs that the trembles induce."""
+        """Return each action's expected payoff, after giving unplayed actions tiny probabilities that
+        determine the beliefs which follow them.
+        """
         players = len(gamma)
         return super().worth(pi[:players], list(map(add_trembles, gamma, pi[players:])), whom)

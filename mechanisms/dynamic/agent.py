@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
-    # A strategy: (prescriptions for the agent's types (K, A), its type, stage from 0) -> action
-    # probabilities.
+    # A strategy returns the agent's action probabilities. It takes the equilibrium probabilities (types,
+    # actions), the agent's true type, and the stage, counted from 0.
     Choice = Callable[[Array, int, int], Array]
 
 _ACTION = row(exactly(int), text(16, 16))  # (action, hash of the public beliefs)
@@ -99,7 +99,7 @@ class _State:
 def play(
     part: AgentConfig, resume: Any = None, choice: Choice | None = None
 ) -> Generator[Say, Heard, DynamicGameResult]:
-    """Obtain the equilibrium, then play it stage by stage.
+    """Run one agent: compute or receive the equilibrium strategies, then play the game stage by stage.
 
     Args:
         part: the agent's configuration.
@@ -130,7 +130,8 @@ def play(
         context = part.context(f"stage {stage}")
         exchange = sealed(me, value, players, state.diameter, secret, context, _ACTION)
         say = next(exchange)
-        # Forward messages by hand instead of using `yield from`, to attach the snapshot to the first one.
+        # Forward messages by hand instead of using `yield from`, so that the stage's first message carries a
+        # snapshot of the agent's state for restarts.
         say.snapshot, say.record = astuple(state), _measured(state, mine)
         while True:
             heard = yield say
@@ -172,7 +173,9 @@ def play(
 
 
 def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
-    """Discover the agents, obtain the policy tables, and verify that they form an equilibrium."""
+    """Discover the other agents, compute or receive the strategies of all players, and verify that these form
+    an equilibrium. Return the state before the first stage.
+    """
     rules = part.rules
     routes = yield from survey(part.agent)
     players = playing(rules, routes.agents)
@@ -209,7 +212,9 @@ def _close(me: AgentId, known: str, record: Mapping[str, float]) -> Generator[Sa
 
 
 def _measured(state: _State, mine: int | None) -> dict[str, float]:
-    """Return the measurements of the last stage: the agent's action and the public belief about its type."""
+    """Return the values to record for a player: its latest action and the public belief about its type.
+    Return an empty dict for an agent that only relays messages.
+    """
     if mine is None:
         return {}
     pi = state.beliefs[-1][mine]
@@ -225,7 +230,7 @@ def _fingerprint(book: PolicyBook, pi: Beliefs) -> str:
 
 
 def _profile(values: Mapping[AgentId, Any], game: TypedGame, stage: int, known: str) -> tuple[int, ...]:
-    """Validate the revealed actions and return the action profile.
+    """Validate the actions that the players revealed in a stage, and return them in order of player id.
 
     Raises:
         ValueError: naming a player with an invalid action or different public beliefs.

@@ -20,12 +20,12 @@ Array = NDArray[np.float64]
 
 
 def total(terms: Iterable[Array]) -> Array:
-    """Add the terms from first to last."""
+    """Add the arrays strictly from first to last, so that rounding is the same on every machine."""
     return functools.reduce(np.add, terms)
 
 
 def product(factors: Iterable[Array]) -> Array:
-    """Multiply the factors from first to last."""
+    """Multiply the arrays strictly from first to last, so that rounding is the same on every machine."""
     return functools.reduce(np.multiply, factors)
 
 

@@ -18,12 +18,14 @@ if TYPE_CHECKING:
 IMPOSSIBLE = 1e-14
 KEEP, INTUITIVE = "keep", "intuitive2"
 _SOLVED = "solved"
-# Probabilities up to this one only define beliefs; see ``_trembles``.
+# An action probability up to this size does not count as play. It only determines the belief that follows an
+# unexpected action; see ``_trembles``.
 _TREMBLE = 1e-100
 
 
 def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
-    """Return the joint probabilities (K, A, M) of an agent's type and action, and the marginals (A, M).
+    """Return the joint probability of an agent's type and action, shaped (types, actions, batch), and the
+    probability of each action, shaped (actions, batch).
 
     Args:
         pi: (K, M) the belief about the agent's type.
@@ -34,7 +36,7 @@ def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
 
 
 def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
-    """Return the posterior (A, K, M) of an agent's type after each possible action.
+    """Return the belief about an agent's type after each possible action, shaped (actions, types, batch).
 
     Args:
         pi: (K, M) the prior.
@@ -60,8 +62,8 @@ def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
 
 
 def moved(game: TypedGame, j: int, belief: Array, profile: tuple[int, ...]) -> Array:
-    """Return the belief (K, M) about agent j's next type, by applying its transition kernel for
-    ``profile``.
+    """Convert a belief (types, batch) about agent j's current type to one about its next type, given the
+    actions of all players in ``profile``.
     """
     kernel = game.kernels[j]
     if kernel is None:
@@ -77,8 +79,8 @@ def after(
     profile: tuple[int, ...],
     unexpected: str,
 ) -> tuple[Array, ...]:
-    """Return the belief (K,) about each agent after observing ``profile``. This is the map F of the
-    thesis.
+    """Return the updated distribution of each player's type after the players take the actions in
+    ``profile``. This is the belief update F of Sinha's thesis.
     """
     found = []
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):

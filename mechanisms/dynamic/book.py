@@ -1,4 +1,4 @@
-"""The policy tables of a game: verification, and look-up on and between the points of the belief grid."""
+"""Verify and look up a game's equilibrium strategies, which are tabulated on a grid of public beliefs."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.rules import TypedGame
 
-# The size limit of one table, which must fit in one message.
+# The size limit of one stage's table of strategies and values, which must fit in one message.
 MOST_BYTES = 900_000
 # A belief within this distance of a grid point counts as that point.
 ON = 1e-9
 
 Beliefs = tuple[tuple[float, ...], ...]  # the distribution of each agent's type
-More = tuple[tuple[float, ...], ...]  # each agent's extra grid points, added to the uniform grid
+More = tuple[tuple[float, ...], ...]  # for each player, the beliefs added to the uniform grid of beliefs
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,13 +59,15 @@ class SolverSettings:
         return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
 
     def scale(self, game: TypedGame) -> float:
-        """Return the amount of reward that regrets and errors of values are measured against."""
+        """Return the scale for the solver's tolerances: the game's largest absolute reward. It is raised to
+        at least 1 unless ``relative`` is set.
+        """
         return game.scale if self.relative else max(1.0, game.scale)
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyVerification:
-    """The errors found by verifying the policy tables.
+    """How far the tabulated strategies and values are from an exact equilibrium.
 
     Attributes:
         residual: the largest regret of any type at any grid point.
@@ -80,7 +82,7 @@ class PolicyVerification:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PolicyBook:
-    """The policy tables for all stages of a game.
+    """A game's equilibrium strategies and expected payoffs for all stages, tabulated on a grid of beliefs.
 
     Attributes:
         game, terms: the game and the solver settings.
@@ -108,18 +110,22 @@ class PolicyBook:
         return grid(self.game.types, self.terms.grid, self.more)
 
     def ahead(self, stage: int) -> Array | None:
-        """Return the continuation values after a stage (counted from 0), or None after the last stage."""
+        """Return the expected payoffs from the stages after ``stage`` (counted from 0), at every belief on
+        the grid. Return None for the last stage of a finite game.
+        """
         if self.terms.endless:
             return self.tables[0].values
         left = self.terms.stages - 2 - stage
         return self.tables[left].values if left >= 0 else None
 
     def outlook(self, ahead: Array | None) -> StageGame:
-        """Return the stage game with the continuation values ``ahead``."""
+        """Return one stage of the game, with ``ahead`` as the expected payoffs from all later stages."""
         return outlook(self.game, self.terms, self.grid, ahead)
 
     def verify(self) -> PolicyVerification:
-        """Return the largest regret and the largest Bellman error over all tables."""
+        """Measure the errors of all stages' tables: the largest gain from switching to another action
+        (regret), and the largest gap between a stored and a recomputed payoff (Bellman error).
+        """
         beliefs = self.grid.beliefs()
         residual, at, bellman = -1.0, 0, 0.0
         for k, table in enumerate(self.tables):
@@ -133,7 +139,7 @@ class PolicyBook:
         )
 
     def prescribed(self, stage: int, pi: Beliefs) -> tuple[Array, float]:
-        """Return the equilibrium prescriptions at any beliefs.
+        """Return each player's equilibrium action probabilities by type, at the public beliefs ``pi``.
 
         Grid points are looked up. Elsewhere the stage game is solved with interpolated continuation values,
         so the prescriptions are best responses there too.
@@ -153,7 +159,9 @@ class PolicyBook:
         return _PLAYED[key]
 
     def solved(self, stage: int, many: Sequence[Beliefs]) -> list[tuple[Array, float]]:
-        """Compute ``prescribed`` for a batch of beliefs. The last bits may depend on the batch."""
+        """Return the equilibrium action probabilities and their largest regret at each of several beliefs.
+        Rounding errors may depend on which beliefs are solved together.
+        """
         alike, found = self.game.alike, self._on_grid(stage, many)
         if len(found) == len(many):
             return [found[k] for k in range(len(many))]
@@ -177,7 +185,9 @@ class PolicyBook:
         return [found[k] for k in range(len(many))]
 
     def _on_grid(self, stage: int, many: Sequence[Beliefs]) -> dict[int, tuple[Array, float]]:
-        """Look up the beliefs that are grid points, and return index -> (prescriptions, regret)."""
+        """Look up those beliefs in ``many`` that lie on the grid. Map the index of each to its stored action
+        probabilities and their largest regret.
+        """
         at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
         for j, axis in enumerate(self.grid.axes):
             places, weights = axis.between(np.array([pi[j] for pi in many]).T)
@@ -196,11 +206,12 @@ class PolicyBook:
 
 
 def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Array | None) -> StageGame:
-    """Return the stage game with the continuation values ``ahead``."""
+    """Return one stage of the game, with ``ahead`` as the expected payoffs from all later stages."""
     unit = game.scale if terms.relative and game.scale else 1.0
     return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 
-# The size of the cache of solved beliefs. Agents in one process visit the same beliefs and share it.
+# The most entries in the cache of equilibrium strategies by belief. All agents in a process share the cache,
+# because they visit the same beliefs.
 MOST_KEPT = 20_000
 _PLAYED: dict[tuple[str, int, Beliefs], tuple[Array, float]] = {}

@@ -1,4 +1,4 @@
-"""The deviation model of dynamic games."""
+"""Define how a player can deviate in a dynamic game, and compute its expected payoff from doing so."""
 
 from __future__ import annotations
 

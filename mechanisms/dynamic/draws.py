@@ -1,4 +1,4 @@
-"""Random draws derived only from an agent's secret, so that a run can be replayed."""
+"""Sample actions and types from an agent's secret seed alone, so that a run can be replayed."""
 
 from __future__ import annotations
 
@@ -20,13 +20,16 @@ def uniform(secret: str, what: str) -> float:
 
 
 def drawn(pmf: Sequence[float] | Array, u: float) -> int:
-    """Sample the last outcome whose upper tail probability exceeds u. With two outcomes, 1 if u < pmf[1]."""
+    """Sample an index from the distribution ``pmf``, given a uniform number u in [0, 1). Probabilities are
+    accumulated from the last index down, so with two outcomes the result is 1 if u < pmf[1].
+    """
     above = 0.0
     for outcome in reversed(range(len(pmf))):
         above += float(pmf[outcome])
         if u < above:
             return outcome
-    return int(np.argmax(pmf))  # rounding left the sum below 1
+    # Rounding left the sum of the probabilities below 1, so fall back to the most likely outcome.
+    return int(np.argmax(pmf))
 
 
 def action(secret: str, stage: int, pmf: Array) -> int:

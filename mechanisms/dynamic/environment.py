@@ -74,7 +74,9 @@ class ExplicitGame(Environment):
         return {"environment": plain, **_mechanism(spec)}
 
     def optimum(self, game: Game) -> Amounts | None:
-        """Return the actions that a planner who knows all types would choose; None if types change."""
+        """Return the actions that maximise the total reward for the players' true types. Return None if types
+        can change between stages.
+        """
         return best_stage(game)
 
     def worth(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
@@ -115,7 +117,9 @@ class ContributionGame(ExplicitGame):
         }
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each player's cost (given or sampled) and each agent's secret."""
+        """Return each agent's private input: a secret seed for its random draws and, if it is a player, its
+        cost of contributing (given or sampled).
+        """
         environment, agents = spec.environment, tuple(graph)
         players = agents if environment.players is None else tuple(sorted(environment.players))
         _there(players, agents, "environment.players")
@@ -158,7 +162,9 @@ class ContributionGame(ExplicitGame):
 
 
 def _mechanism(spec: Scenario) -> dict[str, Any]:
-    """Return the [mechanism] section with the default that depends on the game filled in."""
+    """Return the scenario's [mechanism] section with ``unexpected`` filled in. That key selects the belief
+    update after an action of probability 0, and its default depends on the game.
+    """
     if not isinstance(spec.mechanism, DynamicMechanism):
         return {}
     plain = spec.mechanism.model_dump(mode="json", exclude_none=True)
@@ -178,7 +184,9 @@ def _there(named: Collection[str], agents: Sequence[str], key: str) -> None:
 
 
 def _check_shapes(players: Mapping[str, Any]) -> None:
-    """Check that the tables match the numbers of types and actions, and that transitions are stochastic."""
+    """Check that each player's prior, rewards and type transitions have the right shapes, and that its
+    transition probabilities are non-negative and sum to 1.
+    """
     everybody = [player for _, player in sorted(players.items())]
     types, actions = tuple(len(p.types) for p in everybody), tuple(len(p.actions) for p in everybody)
     for i, player in sorted(players.items()):

@@ -1,4 +1,5 @@
-"""Solve a stage game: find prescriptions that are best responses under the belief update they induce.
+"""Find an equilibrium of one stage of a game. Each type's action probabilities must be a best response, given
+that the public beliefs are updated with those same probabilities.
 
 The search is vectorised over beliefs and support patterns. Its results are only candidates until they pass
 ``PolicyBook.verify``, which every agent applies to the tables it receives.
@@ -23,29 +24,31 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.outlook import StageGame
     from vicinal.mechanisms.dynamic.patterns import Index, Patterns, Tried
 
-# Mixed probabilities stay this far from 0 and 1. A rarer action would still reveal the player's type, and
-# could pass the residual test even if no equilibrium exists.
+# The probabilities in a mixed strategy stay this far from 0 and 1. A rarer action would still reveal the
+# player's type, and could pass the test of the regret even if no equilibrium exists.
 EDGE = 1e-9
-# The points that bracket the roots when a pattern has one free probability.
+# If only one mixing probability is unknown, these trial values bracket the points at which the player is
+# indifferent between its two actions.
 NODES = np.concatenate([[EDGE], np.arange(1, 32) / 32.0, [1.0 - EDGE]])
-# With several free probabilities: the number of Newton steps, and the options for the number of starting
-# points per variable. The largest option within EFFORT is used.
+# Newton's method is used if several mixing probabilities are unknown. STEPS limits its iterations. STARTS
+# lists the possible numbers of starting points per unknown; the largest that fits within EFFORT is used.
 STEPS, STARTS = 24, (4, 3, 2, 1)
-# A Newton candidate stops if its error does not halve in PATIENCE steps, or falls below CLOSE.
+# A run of Newton's method stops if its error does not halve in PATIENCE steps, or falls below CLOSE.
 PATIENCE, CLOSE = 4, 1e-13
 # The finite-difference step for derivatives.
 SHIFT = 1e-7
-# The limit on Newton candidates per search, over all beliefs. It keeps a search to seconds.
+# The most runs of Newton's method in one search, summed over all beliefs. It keeps a search to seconds.
 EFFORT = 12_000
-# The limit on candidates times probabilities in one batch, which bounds the memory.
+# The most action probabilities in one batch of candidate strategies. It bounds the memory use.
 AT_ONCE = 400_000
-# The most combinations of trembles to try, and the number of unsolved beliefs that are retried together.
+# Beliefs without an equilibrium are retried with other updates after unexpected actions. _COMBINATIONS limits
+# the updates tried in one batch, and _RETRIED is the number of beliefs retried together.
 _COMBINATIONS, _RETRIED = 200, 12
 
 
 @dataclass(slots=True, eq=False)
 class StageEquilibria:
-    """The best prescriptions found at M beliefs.
+    """The strategies closest to an equilibrium of one stage that were found at each of M public beliefs.
 
     Attributes:
         flat: (L, M) the action probabilities of all types, flattened.
@@ -61,7 +64,7 @@ class StageEquilibria:
 
 
 class Slots:
-    """The layout of the flattened prescriptions, in which symmetric agents share one strategy.
+    """The layout of all players' action probabilities in one flat array. Symmetric players share entries.
 
     Args:
         outlook: the stage game.
@@ -78,7 +81,7 @@ class Slots:
             self.starts.append(self.starts[-1] + game.types[i] * game.actions[i])
 
     def split(self, flat: Array) -> list[Array]:
-        """Unflatten the probabilities into one prescription (K, A, M) per agent."""
+        """Split the flat action probabilities into one array (types, actions, batch) per player."""
         game = self.outlook.game
         rules = [
             flat[self.starts[g] : self.starts[g + 1]].reshape(game.types[i], game.actions[i], -1)
@@ -87,7 +90,9 @@ class Slots:
         return [rules[g] for g in self.groups]
 
     def judged(self, pi: Sequence[Array], flat: Array) -> Array:
-        """Return the largest regret (M,) of any type at each belief."""
+        """Return, at each belief, the most that any player's type gains by switching from an action that it
+        plays under ``flat`` to its best action.
+        """
         gamma = self.split(flat)
         worth = self.outlook.worth(pi, gamma, self.first)
         each = [regret(w, gamma[i]).max(axis=0) for w, i in zip(worth, self.first, strict=True)]
@@ -98,7 +103,8 @@ class Slots:
 def equilibrium(
     slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None = None
 ) -> StageEquilibria:
-    """Return the first equilibrium in pattern order at each belief, or else the best candidate.
+    """Return an equilibrium of one stage at each belief, or the strategies with the least regret if none is
+    found. The order of supports in the module ``patterns`` decides between several equilibria.
 
     Args:
         slots: the layout of the prescriptions.
@@ -113,14 +119,18 @@ def equilibrium(
         unsolved = np.flatnonzero(found.residual > tolerance)
         for begin in range(0, unsolved.size, _RETRIED):
             if not _search_trembles(found, slots, pi, unsolved[begin : begin + _RETRIED], tolerance):
-                break  # one unsolved belief already invalidates the table
+                # Stop, because one belief without an equilibrium already invalidates the solution of this
+                # stage.
+                break
     return found
 
 
 def _search_trembles(
     found: StageEquilibria, slots: Slots, pi: Sequence[Array], left: Index, tolerance: float
 ) -> bool:
-    """Retry the beliefs ``left`` with other updates after unexpected actions; return whether all succeed."""
+    """Search again at the beliefs with indices ``left``, trying other belief updates after actions of
+    probability 0. Store the equilibria in ``found``, and return whether every belief now has one.
+    """
     stage = TremblingStage(*(getattr(slots.outlook, field.name) for field in fields(slots.outlook)))
     for options in list_weights([stage.game.types[i] for i in slots.first]):
         count = options[0].shape[1]
@@ -143,7 +153,9 @@ def _search_trembles(
 def _search(
     slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None
 ) -> StageEquilibria:
-    """Search the support patterns under a fixed belief update, to an absolute tolerance."""
+    """Search for an equilibrium at each belief by trying supports (the actions that each type plays), pure
+    strategies first. The rule for updating beliefs is fixed, and ``tolerance`` is an absolute regret.
+    """
     many = pi[0].shape[1]
     classes = supports.patterns(slots.tried)
     found = StageEquilibria(
@@ -167,7 +179,9 @@ def _search(
                 left = np.flatnonzero(found.residual > tolerance)
         starts = _starts(m, len(each) * max(1, left.size))
         if not starts:
-            break  # too expensive: the remaining beliefs have no equilibrium with few mixed actions
+            # Give up on the remaining beliefs. No equilibrium with fewer mixed actions was found for them,
+            # and searching with more is too expensive.
+            break
         several = 1 if m == 0 else len(NODES) if m == 1 else starts**m
         step = max(1, AT_ONCE // max(1, slots.starts[-1] * left.size * several))
         for begin in range(0, len(each), step):
@@ -180,7 +194,9 @@ def _search(
 
 
 def _starts(m: int, pairs: int) -> int:
-    """Return the number of Newton starting points per variable, or 0 if even one exceeds ``EFFORT``."""
+    """Return how many starting points Newton's method gets for each of ``m`` unknown probabilities, when it
+    must solve ``pairs`` systems. Return 0 if even one point would exceed the limit ``EFFORT``.
+    """
     return 1 if m < 2 else next((s for s in STARTS if pairs * s**m <= EFFORT), 0)
 
 
@@ -195,7 +211,9 @@ def _try(
     m: int,
     starts: int,
 ) -> None:
-    """Search the support patterns ``some`` for equilibria at the unsolved beliefs ``left``."""
+    """Search for equilibria at the beliefs with indices ``left``, and store them in ``found``. ``some``
+    selects the supports to try, that is, which actions each type may play.
+    """
     rows = np.repeat(np.arange(left.size), some.size)
     which = np.tile(some, left.size)
     if m == 0:
@@ -224,13 +242,17 @@ def _keep(
     tolerance: float,
     m: int,
 ) -> None:
-    """Store the first valid candidate at each belief in ``found``, or else the one with the least regret."""
+    """Update ``found`` with one candidate strategy per belief, if it lowers the regret. Choose the first
+    candidate that is an equilibrium or, if none is, the one with the least regret.
+    """
     flat = each.filled(which, free)
     residual = slots.judged([p[:, left[rows]] for p in pi], flat)
-    # With three or more actions, the free probabilities may sum to more than 1. Reject those candidates.
+    # With three or more actions, the probabilities solved for may sum to more than 1, which leaves a negative
+    # one for the remaining action. Reject those candidates.
     residual = np.where(np.isfinite(residual) & (flat.min(axis=0) >= 0.0), residual, np.inf)
     good = residual <= tolerance
-    # Sort equilibria by pattern and then by probabilities, and other candidates by residual.
+    # Sort equilibria by the index of their support and then by their probabilities. Sort the other candidates
+    # by regret.
     keys = [
         *(np.where(good, free[v].round(9), 0.0) for v in reversed(range(m))),
         np.where(good, which, residual),
@@ -245,7 +267,9 @@ def _keep(
 
 
 def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """Return the payoff difference (m, M) between the two actions that each free probability mixes."""
+    """Return the payoff differences (unknowns, candidates) that must be 0 in a mixed equilibrium. Each
+    unknown in ``free`` shifts probability between two actions, whose payoffs are compared.
+    """
     worth = np.concatenate(
         [
             w.reshape(-1, free.shape[1]) / slots.outlook.unit
@@ -261,7 +285,9 @@ def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free:
 def _roots(
     slots: Slots, pi: Sequence[Array], each: Patterns, left: Index, rows: Index, which: Index
 ) -> tuple[Index, Index, Array]:
-    """Find the indifference points of patterns with one free probability, by regula falsi (Illinois)."""
+    """For candidates in which just one type mixes two actions, find the probabilities that make it
+    indifferent between them. The method is regula falsi (Illinois).
+    """
     nodes = NODES.size
     wide, kinds = np.repeat(rows, nodes), np.repeat(which, nodes)
     z = np.tile(NODES, rows.size)[None]
@@ -293,7 +319,9 @@ def _roots(
 
 
 def _newton(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """Solve the indifference equations by Newton's method from ``free``, independently for each candidate."""
+    """Find mixing probabilities that make each type indifferent between the actions that it plays. Newton's
+    method runs independently from each column of starting values in ``free``.
+    """
     best = np.clip(free, EDGE, 1.0 - EDGE)
     value = np.full(free.shape[1], np.inf)
     going = np.arange(free.shape[1])
@@ -318,7 +346,9 @@ def _newton(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, fre
 
 
 def _slopes(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, z: Array) -> tuple[Array, Array]:
-    """Return the payoff differences (m, M) and their finite-difference Jacobian (m, m, M)."""
+    """Return the payoff differences between mixed actions (unknowns, candidates), and their finite-difference
+    Jacobian with respect to the mixing probabilities ``z``.
+    """
     m, many = z.shape
     away = np.where(z < 0.5, SHIFT, -SHIFT)
     tried = np.tile(z, m + 1)

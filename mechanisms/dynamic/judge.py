@@ -35,7 +35,8 @@ EQUILIBRIUM, BELIEFS, PLAY = "equilibrium", "beliefs", "prescriptions"
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Solve the game again, replay it from all types and secrets, and search for better strategies.
+    """Evaluate a finished game: solve it again, replay it from the players' private types and random seeds,
+    and search for profitable deviations.
 
     If the network has split, the largest component is evaluated.
 
@@ -66,7 +67,9 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     book = solver(game.rules, players).book()
     verdict, terms = book.verify(), book.terms
     if not _well_formed(first, typed, terms.stages):
-        first = replay(game)  # replace the malformed result by the replay; `misreported` fails the run
+        # Evaluate a replay in place of the malformed result. The run still fails, because `misreported` lists
+        # the differences.
+        first = replay(game)
     actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
     types = paying.types(typed, game.private, actions)

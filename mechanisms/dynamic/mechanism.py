@@ -26,11 +26,13 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# The default limit on grid refinements for a finite game.
+# How often, by default, the solver of a finite game may add reachable beliefs to its grid and solve again.
 REFINED = 10
-# The limit on support patterns, which bounds the solver's memory and time.
+# The most combinations of supports (the actions that each type plays) that a game may have. The limit bounds
+# the solver's memory and time.
 MOST_PATTERNS = 100_000
-# The limit on pure patterns times grid points, which keeps a sweep to seconds.
+# The limit on the number of pure strategy profiles times the number of beliefs on the grid. It keeps the time
+# to solve one stage to seconds.
 MOST_TRIED = 1_000_000
 
 
@@ -47,8 +49,8 @@ class DynamicGame(Mechanism):
     section: ClassVar[type[Section]] = DynamicMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
-    # Silent agents cannot be dropped: one may return, and two games with the same commitment would reveal the
-    # first action.
+    # Drop an agent only if it announces that it leaves. A silent agent may return, and playing a second game
+    # with the same commitment would reveal the first action.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"
@@ -80,7 +82,9 @@ class DynamicGame(Mechanism):
         }
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Refuse a game that is too large to solve in reasonable time, or an unsuitable belief update."""
+        """Refuse a game that is too large to solve in reasonable time. Also refuse the belief update
+        ``intuitive2`` unless every player has two constant types and two actions.
+        """
         rules = self.rules(spec)
         game = rules["game"]
         if "agents" in game:
@@ -108,7 +112,9 @@ class DynamicGame(Mechanism):
             raise Invalid(Problem("mechanism.grid", got, expected))
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Check that every grid point has an equilibrium. The tables are cached for the final evaluation."""
+        """Solve the game before the run, and check that there is an equilibrium at every belief on the grid.
+        The solution is cached for evaluating the run afterwards.
+        """
         from vicinal.mechanisms.dynamic.solver import solver
 
         players = playing(game.rules, sorted(game.private))

@@ -1,4 +1,4 @@
-"""The value of an action: its immediate reward plus the continuation value at the updated beliefs.
+"""Compute an action's value: its immediate reward plus the future payoff at the beliefs that it leads to.
 
 The belief update depends on the candidate prescription, so the stage game has no fixed payoff matrix.
 """
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class StageGame:
-    """One stage of a game, with its continuation values.
+    """One stage of a dynamic game, together with the expected payoffs from all later stages.
 
     Attributes:
         game: the dynamic game.
@@ -43,7 +43,8 @@ class StageGame:
     unit: float = 1.0
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
-        """Return the value (K, A, M) of every type and action, for each of the selected agents.
+        """Return the expected payoff of every action for every type, including later stages. There is one
+        array (types, actions, batch) for each player in ``whom``.
 
         Args:
             pi: the belief (K, M) about each agent.
@@ -111,7 +112,8 @@ class StageGame:
 
 
 def regret(worth: Array, gamma: Array) -> Array:
-    """Return each type's regret (K, M) for the worst action that it plays with positive probability.
+    """Return each type's regret, shaped (types, batch): the payoff of its best action minus the lowest payoff
+    of any action that it plays.
 
     Rare actions count in full. They would pass a test of the mean regret, yet reveal the type as surely as
     frequent ones.

@@ -1,4 +1,5 @@
-"""Enumerate support patterns in the order in which equilibria are selected.
+"""Enumerate support patterns, which say what actions each type of each player may play. The solver tries them
+in this order and selects the first equilibrium.
 
 A *slot* is one type of an agent, or of a group of symmetric agents. A pattern lists the actions that each
 slot may play. Patterns are ordered by their number of free probabilities, then lexicographically by their
@@ -21,13 +22,14 @@ if TYPE_CHECKING:
 
     Index = NDArray[np.int64]
 
-# for each type of each agent group, the order in which its actions are tried
+# The order in which the solver tries the actions, for each type of each group of symmetric players.
 Tried = tuple[tuple[int, ...], ...]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Patterns:
-    """The P support patterns with m free probabilities, in order. Each has L probabilities in total.
+    """The P support patterns (choices of the actions that each type plays) that leave m mixing probabilities
+    unknown, in search order. Each pattern has L action probabilities in total.
 
     Attributes:
         base: (P, L) the probabilities when all free variables are 0.
@@ -42,8 +44,8 @@ class Patterns:
         return len(self.base)
 
     def filled(self, which: Index, free: Array) -> Array:
-        """Return the probabilities (L, M) for the patterns ``which`` (M,) with the variables
-        ``free`` (m, M).
+        """Return all action probabilities for a batch of candidates, one column each. ``which`` selects each
+        candidate's support pattern, and ``free`` (unknowns, batch) gives its mixing probabilities.
         """
         flat = np.ascontiguousarray(self.base[which].T)
         every = np.arange(len(which))
@@ -55,7 +57,9 @@ class Patterns:
 
 @functools.lru_cache(maxsize=64)
 def patterns(tried: Tried) -> tuple[Patterns, ...]:
-    """Return all support patterns, grouped by ascending number of free probabilities."""
+    """Return all ways to choose the actions that each type plays. They are grouped by the number of unknown
+    mixing probabilities, starting with pure strategies.
+    """
     starts = [0, *itertools.accumulate(map(len, tried))]
     supports = [
         [(a,) for a in order]

@@ -18,13 +18,13 @@ Profile = tuple[int, ...]
 
 
 def setting(game: Game) -> tuple[TypedGame, tuple[str, ...]]:
-    """Return the game in array form, and its players."""
+    """Return the game with its rewards and transitions as arrays, and the ids of its players."""
     players = playing(game.rules, sorted(game.private))
     return games.of(game.rules, players), players
 
 
 def types(typed: TypedGame, own: Mapping[str, Any], actions: Sequence[Profile]) -> list[Profile]:
-    """Return the type profile in every stage and after the last one."""
+    """Return the true types of all players in every stage, and after the last stage."""
     here = tuple(int(own[i]["type"]) for i in typed.agents)
     found = [here]
     for stage, profile in enumerate(actions):
@@ -50,7 +50,9 @@ def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
 
 
 def best_stage(game: Game) -> dict[str, list[float]] | None:
-    """Return the actions that maximise the total reward in each stage; None if types change."""
+    """Return the actions that maximise each stage's total reward for the players' true types. Return None if
+    types can change between stages.
+    """
     typed, players = setting(game)
     if not typed.static:
         return None

@@ -30,7 +30,7 @@ SAME = 12
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BeliefNode:
-    """One reachable belief state.
+    """The public beliefs after some sequence of actions, with the equilibrium strategies at those beliefs.
 
     Attributes:
         pi: the belief about each agent.
@@ -45,7 +45,8 @@ class BeliefNode:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ReachableBeliefs:
-    """The beliefs reachable from the prior, by stage. Those after the last stage have no prescriptions.
+    """The public beliefs that any sequence of actions can lead to, by stage. The beliefs after the final
+    stage are in ``last`` and have no strategies.
 
     Attributes:
         regret: the largest residual of a prescription.
@@ -59,13 +60,17 @@ class ReachableBeliefs:
 
     @property
     def beliefs(self) -> list[Beliefs]:
-        """The reachable beliefs at which values are read from a table."""
+        """The reachable beliefs at which expected payoffs are looked up: those before each stage and, in an
+        endless game, also those after the last stage enumerated.
+        """
         every = [node.pi for stage in self.stages for node in stage]
         return [*every, *self.last] if self.book.terms.endless else every
 
     @property
     def off(self) -> float:
-        """The largest distance of a reachable belief from the grid. Values are exact only on the grid."""
+        """The largest distance of a reachable belief from the solver's grid of beliefs. Expected payoffs are
+        exact on the grid and interpolated elsewhere.
+        """
         worst = 0.0
         for j, axis in enumerate(self.book.grid.axes):
             own = np.unique(np.array([pi[j] for pi in self.beliefs]), axis=0)
@@ -74,7 +79,7 @@ class ReachableBeliefs:
         return worst
 
     def worth(self, i: int, choose: Callable[[Array, Array, int, int], float]) -> Array:
-        """Return an agent's expected total payoff (K,) for each initial type.
+        """Return player i's expected total payoff under the strategy ``choose``, for each initial type.
 
         Args:
             i: the agent's index.
@@ -93,7 +98,8 @@ class ReachableBeliefs:
         return result
 
     def allowed(self) -> float:
-        """Bound the gain of any deviation by the regrets and Bellman errors at the reachable beliefs.
+        """Return an upper bound on any player's gain from deviating. It follows from the errors of the
+        computed strategies and payoffs at the reachable beliefs.
 
         With regret r and Bellman error e, the best strategy is at most r + e above the table's value, and the
         prescribed strategy at most e below it. The next stage's bound is added, discounted by delta.
@@ -114,7 +120,7 @@ class ReachableBeliefs:
         return found
 
     def _actions(self, node: BeliefNode, i: int, ahead: Array) -> Array:
-        """Return the value (K, A) of each type and action of agent i at a node."""
+        """Return player i's expected payoff for each type and action, at the public beliefs of ``node``."""
         game, weight = self.book.game, self.book.outlook(None).weight
         q = np.zeros((game.types[i], game.actions[i]))
         others = [j for j in range(len(game.agents)) if j != i]
@@ -175,7 +181,9 @@ def reach(book: PolicyBook) -> ReachableBeliefs | None:
 
 
 def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
-    """Interpolate the values (M, types of all agents) from ``stage`` on at the given beliefs."""
+    """Interpolate the expected payoffs from ``stage`` to the end of the game. The result has one row per
+    belief and one column for each type of each player.
+    """
     table = book.ahead(stage - 1)
     if table is None:
         return np.zeros((len(beliefs), sum(book.game.types)))
@@ -184,7 +192,7 @@ def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
 
 
 def played(q: Array, gamma: Array, x: int, stage: int) -> float:
-    """Return the expected value of following the prescription."""
+    """Return type x's expected payoff under the equilibrium strategy ``gamma``, given action values ``q``."""
     return float(q @ gamma[x])
 
 

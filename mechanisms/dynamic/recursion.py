@@ -1,4 +1,4 @@
-"""Backward recursion on a grid of beliefs: compute each stage from the values of the next."""
+"""Solve a game by backward recursion on a grid of beliefs, using each stage's payoffs for the one before."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PolicyTable:
-    """The values and prescriptions of one stage at every grid point.
+    """The expected payoffs and equilibrium action probabilities of one stage, at every belief on the grid.
 
     Attributes:
         values: (points, types of all agents) the value function V.
@@ -33,7 +33,9 @@ class PolicyTable:
 
 
 def split(game: TypedGame, theta: Array) -> list[Array]:
-    """Unflatten ``theta`` (M, L) into one prescription (K, A, M) per agent."""
+    """Split the action probabilities ``theta``, which have one row per belief, into one array (types,
+    actions, beliefs) per player.
+    """
     found, start = [], 0
     for k, a in zip(game.types, game.actions, strict=True):
         found.append(np.ascontiguousarray(theta[:, start : start + k * a].T).reshape(k, a, -1))
@@ -42,12 +44,16 @@ def split(game: TypedGame, theta: Array) -> list[Array]:
 
 
 def joined(parts: Sequence[Array]) -> Array:
-    """Flatten the agents' prescriptions (K, A, M) or values (K, M) into M rows; the inverse of ``split``."""
+    """Join the players' arrays of action probabilities or payoffs into one matrix with a row per belief. The
+    last axis of each array indexes the beliefs. This is the inverse of ``split``.
+    """
     return np.ascontiguousarray(np.concatenate([p.reshape(-1, p.shape[-1]) for p in parts]).T)
 
 
 def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Array, Array]:
-    """Return the values (M, types of all agents) of the prescriptions, and the largest regret (M,)."""
+    """Evaluate the action probabilities ``theta`` at each belief. Return the expected payoffs (beliefs, types
+    of all players) and the largest regret of any type (beliefs,).
+    """
     game = outlook.game
     gamma = split(game, theta)
     worth = outlook.worth(pi, gamma, range(len(pi)))
@@ -72,7 +78,8 @@ class Sweep:
         where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
         self.order = np.argsort(where, axis=0, kind="stable") if game.alike else None
         ordered = np.sort(where, axis=0) if game.alike else where
-        # For each grid point, the index of the point with the same beliefs in ascending order.
+        # For each grid point, find the point that is solved in its place. In a symmetric game that is the
+        # point with the players' beliefs sorted; otherwise it is the point itself.
         self.source = sum(ordered[j] * grid.strides[j] for j in range(len(where)))
         classes: dict[tuple[int, ...], list[int]] = {}
         for point in np.unique(self.source).tolist():
@@ -81,7 +88,7 @@ class Sweep:
         self.last: dict[tuple[int, ...], StageEquilibria] = {}
 
     def back(self, outlook: StageGame) -> tuple[PolicyTable, Array]:
-        """Solve one stage, and return its table and the regret at every grid point."""
+        """Solve one stage. Return its strategies and payoffs, and the regret, at every belief on the grid."""
         game, size = self.game, self.grid.size
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
         residual = np.zeros(size)
@@ -103,7 +110,9 @@ class Sweep:
 
 
 def groups_of(keys: Sequence[object], *, alike: bool) -> tuple[int, ...]:
-    """Return each agent's group. In a symmetric game, consecutive agents with equal keys share one."""
+    """Number the groups of players that share a strategy. In a symmetric game (``alike``), consecutive
+    players with equal keys form a group. Otherwise each player has its own.
+    """
     if not alike:
         return tuple(range(len(keys)))
     starts = [k > 0 and bool(keys[k] != keys[k - 1]) for k in range(len(keys))]

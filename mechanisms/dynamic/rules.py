@@ -67,7 +67,7 @@ class TypedGame:
         return all(kernel is None for kernel in self.kernels)
 
     def profiles(self) -> list[tuple[int, ...]]:
-        """Return all action profiles."""
+        """Return all combinations of one action per player."""
         return list(itertools.product(*map(range, self.actions)))
 
     @property
@@ -103,7 +103,7 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
             given = at[n:]
             reward[at] = 1.0 - costs[at[i]] if given[i] else float(any(given))
         rewards.append(reward)
-    # Try contributing first for the type with the lowest cost, and waiting first for the others.
+    # Make the solver try contributing first for the lowest-cost type, and abstaining first for the others.
     tried = ((0, 1),) * (types - 1) + ((1, 0),)
     priors = game.get("priors", {})
     return TypedGame(
@@ -119,7 +119,7 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
 
 
 def _tables(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
-    """Build a game from each player's explicit tables."""
+    """Build a game from the rewards, priors and type transitions that the scenario lists for each player."""
     own = [game["agents"][i] for i in agents]
     return TypedGame(
         agents,

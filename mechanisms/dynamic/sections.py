@@ -1,4 +1,4 @@
-"""The scenario sections of dynamic games."""
+"""Define the ``[environment]`` and ``[mechanism]`` sections of a scenario file for dynamic games."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ class ContributionEnvironment(HorizonSection):
 
 
 class Player(Section):
-    """One player of a game that is given as tables."""
+    """One player's types, actions, prior, rewards and type transitions in a ``typed-game`` environment."""
 
     types: Names = Field(description="a list of names, at least one: the possible types")
     actions: Names = Field(description="a list of names, at least one: the possible actions")
@@ -101,7 +101,7 @@ class Player(Section):
 
 
 class TypedEnvironment(HorizonSection):
-    """A game of two or more players, given as tables."""
+    """A game of two or more players whose types, actions and rewards are listed in the scenario."""
 
     kind: Literal["typed-game"] = Field(description="the name of an environment")
     players: Annotated[dict[AgentId, Player], Field(min_length=2)] = Field(
@@ -110,7 +110,9 @@ class TypedEnvironment(HorizonSection):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Return an error's location and its model, which is ``Player`` inside a player's table."""
+        """Return the key path of a validation error and the model that defines the key. The model is
+        ``Player`` for keys under ``players.<id>``, and this class otherwise.
+        """
         return rest, Player if len(rest) > 2 and rest[0] == "players" else cls
 
 
@@ -149,7 +151,8 @@ class DynamicMechanism(Section):
 
 
 def _unexpected(spec: Scenario) -> str:
-    """Return ``mechanism.unexpected`` or its default.
+    """Return the name of the rule that updates beliefs after an action of probability 0. It is
+    ``mechanism.unexpected`` if that is set, and otherwise a default that depends on the game.
 
     Under ``keep`` the usual contribution game has no equilibrium at some beliefs. ``intuitive2`` presumes an
     order of types and actions, which other games need not have.

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Simplex:
-    """The grid of beliefs about one agent.
+    """A grid of probability distributions over one player's types.
 
     Attributes:
         steps: the number of intervals, n. With two types the grid may have extra points.
@@ -39,7 +39,8 @@ class Simplex:
     place: Index
 
     def between(self, belief: Array) -> tuple[list[Index], list[Array]]:
-        """Return the K grid points around each belief, and their interpolation weights.
+        """Return the grid points at the corners of the cell around each belief, and their interpolation
+        weights. A cell has as many corners as there are types, K.
 
         Args:
             belief: (K, M).
@@ -52,7 +53,8 @@ class Simplex:
             low = np.minimum(np.searchsorted(known, belief[0], side="right") - 1, len(known) - 2)
             part = (belief[0] - known[low]) / (known[low + 1] - known[low])
             return [low, low + 1], [1.0 - part, part]
-        # Partial sums map the simplex to ascending coordinates, where the triangulation is simple.
+        # Use cumulative probabilities as coordinates. They are ascending, and in these coordinates the grid
+        # is simple to triangulate.
         high = [self.steps * belief[0]]
         for k in range(1, types - 1):
             high.append(high[-1] + self.steps * belief[k])
@@ -63,7 +65,8 @@ class Simplex:
         code = np.zeros(many, np.int64)
         for k in range(types - 1):
             code += low[k].astype(np.int64) * int(radix[k])
-        # If fractional parts tie, increment the later coordinate first, so that the sums stay ascending.
+        # Visit the cell's corners by rounding up one coordinate at a time, largest fractional part first. In
+        # a tie take the later coordinate first, so that the cumulative probabilities stay ascending.
         order = types - 2 - np.argsort(-rest[::-1], axis=0, kind="stable")
         falling = np.take_along_axis(rest, order, axis=0)
         places, weights, above = [self.place[code]], [1.0 - falling[0]], code
@@ -84,7 +87,8 @@ def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
         first = sorted({*(k / steps for k in range(steps + 1)), *more})
         return Simplex(steps, np.array([(p, 1.0 - p) for p in first]), np.zeros(0, np.int64))
     radix = (steps + 1) ** np.arange(types - 1)
-    place = np.zeros((steps + 1) ** (types - 1), np.int64)  # codes outside the lattice always get weight 0
+    # Codes that belong to no grid point keep the index 0. Their interpolation weight is always 0.
+    place = np.zeros((steps + 1) ** (types - 1), np.int64)
     points: list[list[float]] = []
     for sums in itertools.combinations_with_replacement(range(steps + 1), types - 1):
         place[int((np.array(sums, int) * radix).sum())] = len(points)
@@ -122,12 +126,14 @@ class BeliefGrid:
         return 8 * self.size * int(sum(types) + probabilities)
 
     def beliefs(self) -> list[Array]:
-        """Return the belief (K, size) about each agent at every grid point."""
+        """Return the belief about each player at every grid point, as one array (types, points) per
+        player.
+        """
         at = np.unravel_index(np.arange(self.size), self.shape)
         return [np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, at, strict=True)]
 
     def read(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
-        """Interpolate a table at M beliefs, and return an array (M, C).
+        """Interpolate the C columns of values in ``table`` from the grid points to M beliefs, giving (M, C).
 
         Args:
             table: (size, C) the values at the grid points.

@@ -1,4 +1,6 @@
-"""Compute a game's policy tables by backward recursion, refining the grid at reachable beliefs."""
+"""Compute a game's equilibrium strategies by backward recursion on a grid of beliefs. The grid is refined by
+adding the beliefs that play can reach.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +24,20 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.rules import TypedGame
     from vicinal.node.protocol.part import AgentId
 
-# An endless recursion has converged when no value changes by more than this fraction of the largest reward.
+# The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
+# fraction of the largest reward.
 STILL = 1e-8
-# Once the supports stop changing, an endless recursion converges at the rate delta and can be extrapolated.
-# Extrapolate only after PATIENCE sweeps, and only if the relative change is at most SLOW.
+# Once the set of actions played stops changing, the payoffs of an infinite-horizon game converge at the rate
+# of the discount factor and can be extrapolated. Extrapolate only after PATIENCE iterations, and only if the
+# payoffs' relative change is at most SLOW.
 PATIENCE, SLOW = 20, 0.1
-# A probability within this distance of 0 or 1 counts as pure.
+# An action whose probability is within this distance of 0 or 1 counts as never or always played.
 PURE = 1e-6
 
 
 @dataclass(frozen=True, slots=True)
 class SweepSummary:
-    """The progress of one sweep.
+    """The progress made by one sweep, which solves one stage at every belief on the grid.
 
     Attributes:
         change: the largest change of a value.
@@ -45,7 +49,8 @@ class SweepSummary:
 
 
 class Solver:
-    """A lazy solver that runs sweeps on demand. ``solver`` shares one per game within a process.
+    """Solves a game on demand in sweeps, each of which solves one stage at every belief on the grid. The
+    function ``solver`` shares one instance per game within a process.
 
     Attributes:
         swept: the sweeps so far.
@@ -58,7 +63,9 @@ class Solver:
         self._book: PolicyBook | None = None
 
     def sweep(self, k: int) -> SweepSummary | None:
-        """Return the summary of sweep k (from 0), or None if the solver finishes earlier."""
+        """Run the backward recursion through iteration k (from 0), and return that iteration's summary.
+        Return None if the solver needs fewer iterations.
+        """
         while self._book is None and len(self.swept) <= k:
             try:
                 self.swept.append(next(self._work))
@@ -67,7 +74,7 @@ class Solver:
         return self.swept[k] if k < len(self.swept) else None
 
     def book(self) -> PolicyBook:
-        """Finish solving, and return all policy tables."""
+        """Finish solving the game, and return the strategies and expected payoffs of all stages."""
         while self._book is None:
             self.sweep(len(self.swept))
         return self._book
@@ -142,7 +149,8 @@ def _endless(
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
         if settled and since >= patience and change <= SLOW * terms.scale(game):
-            # Wait twice as long if the previous extrapolation did not halve the change.
+            # If the payoffs' change per iteration has not halved since the previous extrapolation, wait twice
+            # as long before the next one.
             patience = 2 * patience if change > 0.5 * carried else patience
             ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0
     return [table]
@@ -153,12 +161,16 @@ def _change(values: Array, before: Array | None) -> float:
 
 
 def _started(game: TypedGame) -> More:
-    """Return the initial extra grid points: the priors, which are always reached."""
+    """Return the first beliefs to add to the uniform grid: the priors of the players with two types. Play
+    always reaches them.
+    """
     return _shared(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
 
 
 def _reached(book: PolicyBook) -> More | None:
-    """Return the reachable beliefs as extra grid points; None if refinement is unnecessary or infeasible."""
+    """Return the beliefs that play can reach, as points to add to the grid. Return None if they are all on
+    the grid already, if there are too many, or if a player has more than two types.
+    """
     everything = reach.reach(book)
     if everything is None or everything.off <= ON or any(k > 2 for k in book.game.types):
         return None
@@ -168,7 +180,9 @@ def _reached(book: PolicyBook) -> More | None:
 
 
 def _shared(game: TypedGame, own: list[set[float]]) -> More:
-    """Sort the extra grid points. In a symmetric game, all agents share their union."""
+    """Return each player's extra points for the belief grid, sorted. In a symmetric game every player gets
+    the points of all players; otherwise each keeps its own.
+    """
     if game.alike:
         own = [set().union(*own)] * len(own)
     return tuple(tuple(sorted(points)) for points in own)

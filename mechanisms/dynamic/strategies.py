@@ -47,7 +47,7 @@ class Pretend(ActionStrategy):
     """Imitate the next type, in cyclic order, with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """Return the prescription of the next type."""
+        """Return the equilibrium action probabilities of the type after ``kind``, in cyclic order."""
         other: Array = gamma[(kind + 1) % len(gamma)]
         return other
 
@@ -56,7 +56,7 @@ class First(ActionStrategy):
     """Take the first action (do not contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """Choose the first action."""
+        """Return probabilities that always select the first action in the player's list."""
         return _only(gamma, 0)
 
 
@@ -64,7 +64,7 @@ class Last(ActionStrategy):
     """Take the last action (contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """Choose the last action."""
+        """Return probabilities that always select the last action in the player's list."""
         return _only(gamma, gamma.shape[1] - 1)
 
 
@@ -74,7 +74,7 @@ class Delay(ActionStrategy):
     """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """Choose the first action in the first stage, and follow the prescription afterwards."""
+        """Choose action 0 in the first stage, and follow the equilibrium strategy in all later stages."""
         own: Array = gamma[kind]
         return own if stage else _only(gamma, 0)
 

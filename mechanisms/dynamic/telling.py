@@ -1,4 +1,6 @@
-"""Flood the policy tables from the one agent that solves the game to the others, which verify them."""
+"""Broadcast the equilibrium strategies from the agent that solves the game to the others, which
+verify them.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +22,15 @@ if TYPE_CHECKING:
 
 # An upper bound on round numbers.
 NEVER = 2**62
-# The most extra grid points per agent that a message may contain.
+# The most points that a message may add to the grid of beliefs about one player.
 MOST = 2000
 
 
 def tell(
     me: AgentId, teller: AgentId, solver: Solver, diameter: int
 ) -> Generator[Say, Heard, tuple[PolicyBook, int]]:
-    """Solve the game if this agent is ``teller``; otherwise receive and relay the tables.
+    """Distribute the tables of equilibrium strategies. The agent ``teller`` computes and sends them, and
+    every other agent receives and relays them.
 
     The solving agent runs one sweep per round and then broadcasts one table per round. The others forward
     each new table in the next round, so it reaches all agents within ``diameter`` rounds. The last table is
@@ -55,7 +58,7 @@ def tell(
                 end = round_ + diameter if fresh[1] else end
             else:
                 record, sweeps = {"change": swept.change, "residual": swept.residual}, sweeps + 1
-        if round_ == end:  # the agent is alone
+        if round_ == end:  # the diameter is 0, so there is no other agent to send the tables to
             break
         accepts = _accepts(solver)
         heard = yield Say(fresh, kind="solving", accepts=accepts, record=record)
@@ -101,5 +104,5 @@ def _accepts(solver: Solver) -> Any:
 
 
 def _points(more: tuple[Any, ...], types: tuple[int, ...]) -> bool:
-    """Return whether ``more`` holds valid extra grid points for every agent."""
+    """Return whether the received ``more`` holds a valid list of extra belief-grid points for each player."""
     return row(*(many(real(0.0, 1.0), 0, MOST if k == 2 else 0) for k in types))(more)

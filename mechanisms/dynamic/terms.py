@@ -1,4 +1,4 @@
-"""Select the players and assess a solution, in the same way for the agents and the runner."""
+"""Determine which agents play, and whether a solution is an equilibrium. Agents and the runner share this."""
 
 from __future__ import annotations
 
@@ -35,7 +35,9 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
 
 
 def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
-    """Explain why the tables are not an equilibrium; return None if they are one."""
+    """Return a message that says why the strategies in ``book`` are not an equilibrium, or None if
+    they are.
+    """
     keeps = book.terms.unexpected == KEEP
     most = book.terms.tolerance * book.terms.scale(book.game)
     where = ", ".join(

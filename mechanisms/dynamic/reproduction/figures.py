@@ -1,4 +1,4 @@
-"""Plot Figures 20, 21 and 23 of the thesis: the probability that a low-cost agent contributes."""
+"""Plot Figures 20, 21 and 23 of Sinha's thesis: the probability that a low-cost agent contributes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ FIGURES = {20: 0.0, 21: 0.5, 23: 0.95}
 
 
 def draw_all(games: Mapping[float, SolvedGame], where: Path) -> list[Path]:
-    """Plot the three figures side by side in one file.
+    """Plot a low-cost player's probability of contributing, with one panel per discount factor, in one file.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.

@@ -14,13 +14,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
-# The limit on beliefs reachable from one prior. The games of chapter 6 stay below it.
+# The most beliefs that may be reachable from one prior. The games in Sinha's thesis stay below this limit.
 MOST = 2000
 SAME = 10  # beliefs that agree to this many decimals are merged
 
 
 def learned(book: PolicyBook, prior: Beliefs, types: tuple[int, ...], rounds: int, within: float) -> Array:
-    """Return the probability that the belief about each agent is ``within`` of the truth after ``rounds``.
+    """Return, for each player, the probability that its type is learnt after ``rounds`` stages. A type is
+    learnt if the public belief gives it a probability of at least 1 - ``within``.
 
     Args:
         book: the tables of an endless game with constant types.

@@ -1,4 +1,4 @@
-"""Let agents solve, verify and play the public-good game of chapter 6, and save the results."""
+"""Solve, verify and play the public-good game in chapter 6 of Sinha's thesis, and save the results."""
 
 from __future__ import annotations
 
@@ -21,22 +21,23 @@ from vicinal.runner.record.parquet import RecordError
 if TYPE_CHECKING:
     from pathlib import Path
 
-# (discount factor, update after an unexpected action). The first three are the cases in the thesis.
+# The games to solve, as (discount factor, belief update after an action of probability 0). The first three
+# are the cases in Sinha's thesis.
 GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
 POINTS = 11
 STAGES = 20
-# The priors for the claim about learning. A type counts as learnt if the error is at most WITHIN after
-# ROUNDS.
+# The priors from which to test the thesis's claim that players learn each other's types. A type counts as
+# learnt if the error of the belief about it is at most WITHIN after ROUNDS stages.
 STARTS = tuple(k / 10 for k in range(1, 10))
 ROUNDS, WITHIN = 100, 0.05
-# Two players with a relay between them.
+# The network is a path: the players a and c communicate through b, which only relays messages.
 LINKS = {"a": ("b",), "b": ("a", "c"), "c": ("b",)}
 PLAYERS = ("a", "c")
 
 
 @dataclass(frozen=True, slots=True)
 class SolvedGame:
-    """The solution of one game.
+    """The computed equilibrium of the public-good game for one discount factor and belief update.
 
     Attributes:
         delta, unexpected: the discount factor and the update after an unexpected action.
@@ -67,7 +68,7 @@ class SolvedGame:
 
 
 def solve(delta: float, unexpected: str) -> SolvedGame:
-    """Let agents solve, verify and play a game."""
+    """Run agents that solve, verify and play the public-good game with the discount factor ``delta``."""
     rules = {
         "game": {
             "kind": "contribution",

@@ -1,4 +1,4 @@
-"""Compare Figures 20 to 24 of the thesis, and its claims about them, with the computed equilibria."""
+"""Compare Figures 20 to 24 of Sinha's thesis, and its claims about them, with the computed equilibria."""
 
 from __future__ import annotations
 
@@ -39,7 +39,9 @@ class Chapter6:
     """The reproduction of section 6.5 of Sinha's thesis."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Solve and play every game. ``quick`` skips the game without a solution, which is the slowest."""
+        """Solve and play each variant of the public-good game, and save the results. ``quick`` skips the
+        slowest variant, which has no equilibrium at some beliefs.
+        """
         if wish.over or wish.seeds:
             raise UserError("chapter6 has neither seeds nor a broker; remove --seeds and --over")
         games = []
@@ -52,7 +54,7 @@ class Chapter6:
         save(games, wish.out / TABLES)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Evaluate the claims and plot the figures from the saved tables."""
+        """Compare the saved equilibria with the claims in the thesis, and plot the figures."""
         games = load(where / TABLES)
         found = {game.delta: game for game in games if game.unexpected != KEEP}
         claims = [*_figures(found), *_numbers(found), *_existence(games)]
@@ -64,9 +66,8 @@ class Chapter6:
 
 
 def waits_up_to(game: SolvedGame) -> float:
-    """Return the largest pi_2 at which a low-cost agent waits, given pi_1 = 0.9.
-
-    Here pi_1 and pi_2 are the beliefs that the agent's own cost and the other player's cost are high.
+    """Return the largest belief that the other player's cost is high (pi_2) at which a low-cost player does
+    not contribute. The public belief that its own cost is high (pi_1) is fixed at 0.9.
     """
     row = np.array(game.low)[POINTS - 2]
     return float(np.flatnonzero(row == 0.0).max(initial=0)) / (POINTS - 1)
@@ -158,7 +159,9 @@ def _existence(games: list[SolvedGame]) -> Iterator[Claim]:
 
 
 def _closed_form() -> np.ndarray[tuple[int, ...], np.dtype[np.float64]]:
-    """Return the low-cost type's contribution probability in the first equilibrium of the one-shot game."""
+    """Return a low-cost player's probability of contributing in the one-stage game, at every pair of beliefs
+    on the grid. Where there are several equilibria, use the first in the solver's search order.
+    """
     at = np.arange(POINTS) / (POINTS - 1)
     mine, theirs = np.meshgrid(at, at, indexing="ij")
     mixed = 0.8 / np.where(mine < 0.2, 1.0 - mine, 1.0)
