@@ -174,7 +174,7 @@ OVERRIDES = {
         "environment.capacities: unknown key with value [1.0]",
         "one of kind, features, eta",
     ),
-    "environment.features=2": ("environment.features: unknown key", "one of kind, capacities, eta"),
+    "environment.features=2": ("environment.features: unknown key", "one of kind, capacities, names, eta"),
     'environment={kind="public-goods", features=2, eta=25}': (
         'mechanism.name: got "private-goods"',
         '"public-goods" or "summary", because environment.kind = "public-goods"',
