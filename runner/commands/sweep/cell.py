@@ -151,6 +151,8 @@ def _measured(result: Result) -> Row:
     }
     said = ("price_error", "welfare", "tax_sum", "tax_scale", "regret", "overshoot", *result.family.measures)
     row |= {name: result.numbers.get(name) for name in said}
+    # An outcome column, which holds a value per agent, may have the same name as a metric.
+    row = {name: None if isinstance(value, dict) else value for name, value in row.items()}
     if row["welfare"] is not None and result.numbers.get("optimal_welfare") is not None:
         row["welfare_missing"] = result.optimal_welfare - result.welfare
     return {name: _finite(value) for name, value in row.items()}
