@@ -89,6 +89,9 @@ def describe_outcome(
     if outcome._layout:
         layout = resolve(outcome._layout)(game, [part.agents for part in parts])
         found["layout"] = [asdict(column) for column in layout]
+        goods: list[str] = next((column.names for column in layout if column.kind == "amounts"), [])
+        if goods and not names:
+            names = {"good": goods}
     return found | {
         "labels": loaded.labels,
         "roles": dict(legend.roles),

@@ -107,8 +107,12 @@ def _format_entries(column: NamedColumn, agent: str, most: int | None) -> str:
             for action, stages in spans
         ]
     else:
+        if most and len(row) > most and "0" not in row:  # named entries stay identifiable without the zeros
+            row = {name: cell for name, cell in row.items() if cell != 0} or row
         parts = [
-            _format_cell(cell) if name in ("", str(k)) else f"{name} {_format_cell(cell)}"
+            _format_cell(cell)
+            if name == "" or (name == str(k) and "0" in row)
+            else f"{name} {_format_cell(cell)}"
             for k, (name, cell) in enumerate(row.items())
         ]
     shown = parts[:most]

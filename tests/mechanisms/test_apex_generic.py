@@ -4,6 +4,7 @@ and that it reports faulty optimisers.
 
 import networkx as nx
 import numpy as np
+import pyarrow.parquet as pq
 import pytest
 
 import vicinal
@@ -12,6 +13,7 @@ from tests.mechanisms.apex_problems import Faulty, Items, Voting
 from vicinal.mechanisms import STRATEGIES
 from vicinal.mechanisms.apex.generic._menu import OptimiserMenu
 from vicinal.runner.commands.cli import main
+from vicinal.runner.show._outcome import format_outcome
 from vicinal.topologies import load_scenario
 
 SCORES = {0: [8.0, 3.1, 0.0], 1: [700.0, 530.0, -100.0], 2: [0.37, 1.0, 0.0]}
@@ -102,7 +104,16 @@ def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
     sample = np.array(list(result.sample.values()))
     assert (sample.sum(axis=0).tolist(), sample.sum(axis=1).tolist()) == ([2] * 6, [3] * 4)
     assert not sample[[0, 2, 2], [0, 2, 5]].any()
+    assigned = [f"{paper} 1" for paper, x in zip("ABCDEF", sample[0], strict=True) if x]
+    assert format_outcome(result, 10).rows[0][2] == ", ".join(assigned)
     assert main(["check", str(result.run_dir)]) == 0
+
+
+def test_sweep_accepts_an_outcome_column_named_like_a_metric(tmp_path):
+    options = ["--set", "mechanism.rounds=10", "--seeds", "0-0", "--jobs", "1", "--lockstep", "--quiet"]
+    assert main(["sweep", str(DOCS / "examples/apex/budgeting.toml"), *options, "--out", str(tmp_path)]) == 0
+    (row,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
+    assert (row["kept"], row["regret"]) == (True, None)
 
 
 def test_misreport_loses_against_fixed_bids():

@@ -9,9 +9,13 @@ from vicinal.mechanisms import ApexMechanism
 
 
 class Budgeting(ApexMechanism[list[float]]):
+    projects: list[str]
     costs: list[float]
     funds: float
     thrift: float = 0.0  # the council's utility, in tokens, if it keeps all funds
+
+    def entry_names(self):
+        return self.projects
 
     @cached_property
     def plans(self):

@@ -12,6 +12,9 @@ class Reviewing(ApexMechanism[list[float]]):
     load: int  # the most papers per reviewer
     conflicts: dict[str, list[str]]  # public, because a reported conflict would be a free veto
 
+    def entry_names(self):
+        return self.papers
+
     def allowed(self, reviewers):
         mask = np.ones((len(reviewers), len(self.papers)))
         for row, reviewer in zip(mask, reviewers, strict=True):
@@ -44,7 +47,7 @@ class Reviewing(ApexMechanism[list[float]]):
         )
         if not found.success:
             raise ValueError(f"no assignment respects the loads and conflicts: {found.message}")
-        return found.x.round().reshape(n, m)  # the vertices of a transportation problem are integral
+        return abs(found.x).round().reshape(n, m)  # the vertices of a transportation problem are integral
 
     def misreport(self, scores, factor):
         return [float(np.sign(score)) * abs(score) ** factor for score in scores]

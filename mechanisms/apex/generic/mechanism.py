@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import numpy as np
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import measured, shown
+from vicinal.interface.direct import _instantiate
 from vicinal.interface.errors import invalid
-from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
+from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec, _ColumnLayout
 from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
 from vicinal.mechanisms.apex.bidding import LOWEST, RULES, BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
@@ -23,10 +24,11 @@ from vicinal.node.consensus.sealed import drawn_secret
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping
+    from collections.abc import Generator, Iterator, Mapping, Sequence
 
     from vicinal.interface.checks import Check
-    from vicinal.interface.game import FinishedRun, Rules
+    from vicinal.interface.game import FinishedRun, Game, Rules
+    from vicinal.interface.legend import Quantity
     from vicinal.node.protocol import Heard, Routes
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
@@ -70,10 +72,16 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     max_gain: float | None = None
 
     outcome = OutcomeSpec(
-        payment=None, extra=tuple(map(Column, ("sample", "utility", "mean_bid", "spent", "regret", "bound")))
+        payment=None,
+        extra=tuple(map(Column, ("sample", "utility", "mean_bid", "spent", "regret", "bound"))),
+        _layout=f"{__name__}:_lay_out_columns",
     )
     deviations = FixedBidMisreports()
     says = "committed or revealed bids, with a hash of the outcomes so far"
+
+    def entry_names(self) -> Sequence[str]:
+        """Return a name for each entry of an agent's flattened share. By default, entries are numbered."""
+        return ()
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules, adding ``draw``: a number derived from the scenario's seed that agents use
@@ -176,6 +184,11 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             "exact_charges": rules["charges"] == "exact",
         }
 
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Yield the default quantities, with the sample's entries named like the allocation's."""
+        for quantity in super().quantities(found):
+            yield replace(quantity, each="good") if quantity.name == "sample" else quantity
+
     def checks(self, found: Result) -> Iterator[Check]:
         """Check that no agent overspent its tokens or could have gained more than ``max_gain`` by
         deviating.
@@ -189,3 +202,15 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             yield measured("certificate", bound, found.max_gain, f"{meaning}, with the other bids fixed")
         else:
             yield shown("certificate", bound, f"{meaning} at exact prices; the charges only approximate them")
+
+
+def _lay_out_columns(game: Game, components: object) -> list[_ColumnLayout]:
+    """Return the layout of the outcome table, with the user's names for the entries of a share."""
+    mechanism = _instantiate(game.rules)
+    assert isinstance(mechanism, ApexMechanism)
+    assert mechanism.outcome is not None
+    names = [str(name) for name in mechanism.entry_names()]
+    return [
+        _ColumnLayout(column.name, column.key, names=names if column.name in ("allocation", "sample") else [])
+        for column in mechanism.outcome.columns
+    ]

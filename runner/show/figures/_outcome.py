@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     Drawing = tuple[str, float, Callable[[Any, float], None]]  # title, height in inches, callback
 
 _BAR_HEIGHT = 2.3  # inches
-_MOST_ENTRIES = 6  # longer vectors are drawn as one grid instead of one panel per entry
+_MOST_ENTRIES = 4  # longer vectors are drawn as one grid instead of one panel per entry
 _LABELS_PER_INCH = 5
 _LONGEST_LABEL = 24
 

@@ -86,7 +86,10 @@ def _default_panels(runs: Sequence[Run]) -> list[str]:
     """Return the names of the panels to draw when the user names none."""
     outcome = ["outcome"] if any(map(_needs_outcome, runs)) and _outcome.list_drawings(runs, ()) else []
     if len(runs) == 1:
-        return [*outcome, *overview(runs[0])]
+        keys = overview(runs[0])
+        if outcome and "allocations" in keys and len(called(runs[0], "allocations")) > MOST_GOODS:
+            keys = tuple(key for key in keys if key != "allocations")
+        return [*outcome, *keys]
     if outcome:
         measures = {run.quantities[0].distance if _shows_convergence(run) else None for run in runs}
         return [*outcome, "convergence"] if len(measures) == 1 and None not in measures else outcome

@@ -115,10 +115,11 @@ def _common(quantity: Quantity, legend: Legend) -> str:
         return ""
     said = []
     for k in range(count):
-        low, high = min(own[k] for own in rows), max(own[k] for own in rows)
+        low, high = min(own[k] for own in rows) + 0.0, max(own[k] for own in rows) + 0.0  # no "-0"
         span = f"{low:.4g}" if f"{low:.4g}" == f"{high:.4g}" else f"{low:.4g} to {high:.4g}"
         said.append(f"{span} ({called(quantity.each, k, legend)})" if count > 1 else span)
-    return f"{quantity.key}: {', '.join(said)}"
+    label = quantity.title.lower() if quantity.name == "norm" else quantity.key
+    return f"{label}: {', '.join(said)}"
 
 
 def _payments(taxes: Mapping[str, float]) -> Iterator[str]:
