@@ -11,6 +11,7 @@ from vicinal.interface.legend import Legend, Quantity, ends_of
 from vicinal.runner import run
 from vicinal.runner.show.page import scene, words
 from vicinal.runner.show.page.follow import Follower
+from vicinal.runner.show.page.gallery import Gallery
 from vicinal.runner.show.page.pusher import told
 from vicinal.topologies import load_scenario
 
@@ -57,6 +58,9 @@ def test_a_network_is_shown_with_its_links_their_loads_and_where_flows_go(tmp_pa
     follower = opened(tmp_path / "run")
     facts = told(follower)
     assert facts["labels"]["f01"] == "Seattle to NewYork"
+    headline = follower.sketch()["verdict"]["summary"]
+    assert "(Houston to NewYork)" in headline[0]
+    assert not any(agent in line for agent in facts["labels"] for line in headline)
     assert "Seattle" in facts["network"]["names"]
     link = next(link for link in facts["network"]["links"] if link["name"] == "Denver--Seattle")
     assert [facts["network"]["names"][end] for end in link["ends"]] == ["Denver", "Seattle"]
@@ -83,3 +87,9 @@ def test_who_needs_which_link_of_a_market_stays_private() -> None:
 def test_places_are_read_from_links_that_are_called_after_them() -> None:
     assert ends_of("Denver--Seattle") == ("Denver", "Seattle")
     assert [ends_of(name) for name in ("transformer", "a--b--c", "--b")] == [None] * 3
+
+
+def test_welfare_leads_the_summary_of_fair_sharing_and_is_in_the_list_of_runs(tmp_path: Path) -> None:
+    run("fair-grid-100", lockstep=True, plot=False, out=tmp_path / "run")
+    assert "69.5 % of the optimum" in opened(tmp_path / "run").sketch()["verdict"]["summary"][0]
+    assert Gallery(tmp_path).rows()[0]["welfare"] == pytest.approx(63.467, abs=1e-3)

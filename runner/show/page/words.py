@@ -37,10 +37,11 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     table = format_outcome(result, _MOST_ROWS, private=False)
     legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
     discrete = any(column.kind in ("lottery", "actions") for column in get_table(result).named)
+    lines = summary(result.quantities, legend, get_table(result).labels)
     return {
         "kept": result.passed,
         "text": result.verdict,
-        "summary": table.common if discrete else [*summary(result.quantities, legend), *_welfare_gap(result)],
+        "summary": table.common if discrete else [*_efficiency(result), *lines, *_welfare_gap(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
         "table": asdict(table),
         "groups": [
@@ -56,6 +57,13 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     }
 
 
+def _efficiency(result: Result) -> Iterator[str]:
+    """Yield the measured efficiency of a mechanism that does not guarantee the optimum."""
+    for check in result.checks:
+        if check.name == "efficiency" and check.verdict == "does not apply" and check.value:
+            yield check.reason
+
+
 def _welfare_gap(result: Result) -> Iterator[str]:
     """Yield a summary line about the welfare if the run passed its checks although its welfare differs from
     the optimum by more than 0.1 %. Otherwise yield nothing.
@@ -67,19 +75,25 @@ def _welfare_gap(result: Result) -> Iterator[str]:
         )
 
 
-def summary(quantities: Iterable[Quantity], legend: Legend) -> Iterator[str]:
-    """Yield summary lines with the smallest and largest allocations, payments and other values."""
+def summary(
+    quantities: Iterable[Quantity], legend: Legend, labels: Mapping[str, str] | None = None
+) -> Iterator[str]:
+    """Yield summary lines with the smallest and largest allocations, payments and other values.
+
+    ``labels`` maps agent ids to the names to display.
+    """
+    labels = labels or {}
     for quantity in quantities:
         if quantity.of != "agent" or quantity.log or not quantity.values:
             continue
         if quantity.money:
-            yield from _payments({i: own[0] for i, own in quantity.values.items() if own})
+            yield from _payments({i: own[0] for i, own in quantity.values.items() if own}, labels)
         elif quantity.share:
             count = max(map(len, quantity.values.values()))
             for k in range(min(count, MOST_GOODS)):
                 amounts = {i: own[k] for i, own in quantity.values.items() if len(own) > k}
                 of = f"{called(quantity.each, k, legend)}: " if count > 1 else ""
-                yield from (f"{of}{line}" for line in _shares(amounts, legend.givers))
+                yield from (f"{of}{line}" for line in _shares(amounts, legend.givers, labels))
         elif said := _common(quantity, legend):
             yield said
 
@@ -90,19 +104,20 @@ def called(each: str, k: int, legend: Legend) -> str:
     return names[k] if k < len(names) else f"{each} {k}"
 
 
-def _shares(amounts: Mapping[str, float], givers: frozenset[str]) -> Iterator[str]:
+def _shares(amounts: Mapping[str, float], givers: frozenset[str], labels: Mapping[str, str]) -> Iterator[str]:
     gets = {i: x for i, x in amounts.items() if x > 0 and i not in givers}
     gives = {i: abs(x) for i, x in amounts.items() if x < 0 or (i in givers and x > 0)}
     for verb, own in (("get", gets), ("give", gives)):
         if not own:
             continue
         low, high = min(own, key=lambda i: own[i]), max(own, key=lambda i: own[i])
+        least, most = labels.get(low, low), labels.get(high, high)
         if len(own) == 1:
-            yield f"{high} {verb}s {own[high]:.4g}"
+            yield f"{most} {verb}s {own[high]:.4g}"
         elif f"{own[low]:.4g}" == f"{own[high]:.4g}":
             yield f"{len(own):,} agents {verb} {own[high]:.4g} each"
         else:
-            yield f"{len(own):,} agents {verb} {own[low]:.4g} ({low}) to {own[high]:.4g} ({high})"
+            yield f"{len(own):,} agents {verb} {own[low]:.4g} ({least}) to {own[high]:.4g} ({most})"
 
 
 def _common(quantity: Quantity, legend: Legend) -> str:
@@ -122,12 +137,12 @@ def _common(quantity: Quantity, legend: Legend) -> str:
     return f"{label}: {', '.join(said)}"
 
 
-def _payments(taxes: Mapping[str, float]) -> Iterator[str]:
+def _payments(taxes: Mapping[str, float], labels: Mapping[str, str]) -> Iterator[str]:
     if not taxes:
         return
     low, high = min(taxes, key=lambda i: taxes[i]), max(taxes, key=lambda i: taxes[i])
-    said = [f"{high} pays most, {taxes[high]:.4g}"] if taxes[high] > 0 else []
-    said += [f"{low} receives most, {-taxes[low]:.4g}"] if taxes[low] < 0 else []
+    said = [f"{labels.get(high, high)} pays most, {taxes[high]:.4g}"] if taxes[high] > 0 else []
+    said += [f"{labels.get(low, low)} receives most, {-taxes[low]:.4g}"] if taxes[low] < 0 else []
     if said:
         yield "money: " + "; ".join(said)
 
