@@ -10,7 +10,7 @@ import numpy as np
 
 from vicinal.interface.errors import listed
 from vicinal.topologies.agent_table import _read_frame, _whole
-from vicinal.topologies.files.edges import columns_of
+from vicinal.topologies.files.edges import _find_service, _select_in_service, columns_of
 
 
 def convert_graph(source: Any, notes: list[str]) -> nx.Graph:
@@ -39,9 +39,13 @@ def convert_graph(source: Any, notes: list[str]) -> nx.Graph:
         for place, row in records:
             if not row.keys() >= set(ends):
                 raise ValueError(f"{place} lacks {' or '.join(ends)}")
-        if unused := [name for name in header if name not in ends]:
+        edges = [tuple(_whole(row[end]) for end in ends) for _, row in records]
+        if (service := _find_service(header)) is not None:
+            states = [(place, row.get(header[service]), edges[k]) for k, (place, row) in enumerate(records)]
+            edges = [edges[k] for k in _select_in_service(states, notes)]
+        if unused := [name for k, name in enumerate(header) if name not in ends and k != service]:
             notes.append(f"edges join {' and '.join(ends)}; not read: {listed(unused)}")
-        return nx.MultiGraph([tuple(_whole(row[end]) for end in ends) for _, row in records])
+        return nx.MultiGraph(edges)
     if isinstance(source, list | tuple | set) and source and all(map(_is_weighted, source)):
         if len(source) == 3 and any(a == b for a, b, _ in source):
             raise ValueError("this can be three edges or a matrix; pass a matrix as a NumPy array")

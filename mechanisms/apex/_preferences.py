@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING
 from vicinal.interface.errors import invalid, listed, shown
 from vicinal.mechanisms.apex import ballots
 from vicinal.mechanisms.apex._score_table import _VOTER
-from vicinal.topologies.files._tabular import fold, load_text, split_table
+from vicinal.topologies.files._tabular import fold, split_table
 from vicinal.topologies.files.sheet import Unreadable
-from vicinal.topologies.text import NotText
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -44,8 +43,9 @@ def read_preferences(
     """Read the agents' preferences from a file. If the file does not name the agents, number them in file
     order, or raise an error if ``named`` is true.
     """
-    choices = None if arguments.columns else _read_choices(path)
-    found = choices[0] if choices else ballots.read(path, arguments.columns)
+    choices = None if arguments.columns else _read_choices(path, arguments)
+    options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet")}
+    found = choices[0] if choices else ballots.read(path, arguments.columns, **options)
     agents = choices[1] if choices else [name for name, _ in found.table]
     notes += [f"{path.name}: {note}" for note in found.notes]
     count = len(agents) or sum(many for many, _ in found.orders)
@@ -125,14 +125,14 @@ def _parse_ranks(text: str, count: int) -> str | list[float]:
     return scores
 
 
-def _read_choices(path: Path) -> tuple[ballots.Ballots, list[str]] | None:
+def _read_choices(path: Path, arguments: Namespace) -> tuple[ballots.Ballots, list[str]] | None:
     """Return the ballots and voters of a table with columns like "First choice"; None for other files."""
     if not _is_table(path):
         return None
     notes: list[str] = []
     try:
-        header, body, _ = split_table(load_text(path, notes), notes)
-    except (OSError, NotText, Unreadable) as error:
+        header, body, _ = split_table(ballots._load(path, notes, arguments.encoding, arguments.sheet), notes)
+    except Unreadable as error:
         raise invalid(path.name, f"cannot be read: {error}", "a table or a PrefLib file") from None
     words = {
         k: match[1] or match[2] for k, name in enumerate(header) if (match := _CHOICE.search(name.lower()))

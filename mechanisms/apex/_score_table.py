@@ -43,11 +43,14 @@ class ScoreTable:
     notes: tuple[str, ...]
 
 
-def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> ScoreTable:
+def parse_table(
+    file: str, text: str, columns: Sequence[str] | None = None, decimal: str | None = None
+) -> ScoreTable:
     """Parse a table with a header and one row per voter.
 
     Args:
         columns: the headers of the score columns; None detects them.
+        decimal: the decimal mark; None detects it.
     Raises:
         Invalid: naming the line or column that is malformed or ambiguous.
     """
@@ -74,7 +77,7 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
                 raise _error(got, "a different name in every row")
             seen.add(cells[voter])
     scores = _scores(
-        file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator
+        file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator, decimal
     )
     if columns is None:
         _refuse_identifiers(file, names, scores)
@@ -131,13 +134,15 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
 
 
 def _scores(
-    file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str
+    file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str, decimal: str | None
 ) -> list[tuple[float, ...]]:
     """Convert cells to numbers. An empty cell is 0, or the lowest score in the table if that is negative."""
     try:
-        point = _detect_mark(((f"line {k}", cell) for k, cells in body for cell in cells), separator)
+        point = decimal or _detect_mark(
+            ((f"line {k}", cell) for k, cells in body for cell in cells), separator
+        )
     except ValueError as error:
-        expected = "one decimal mark and no thousands separators, as in 1250 or 1.2500"
+        expected = 'one decimal mark, which environment.decimal = "." or "," can state'
         raise _error(f"{file}: {error}", expected) from None
     values: dict[str, float] = {}
     empty = []
@@ -152,7 +157,7 @@ def _scores(
                 try:
                     values[cell] = amount(cell, point)
                 except ValueError:
-                    raise _error(got, "a finite number") from None
+                    raise _error(got, f"a finite number with the decimal mark {shown(point)}") from None
     values[""] = min([0.0, *values.values()])
     if empty:
         notes.append(f"{counted(len(empty), 'empty cell')} read as {values['']:g} (first: {empty[0]})")

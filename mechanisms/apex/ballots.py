@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.errors import Invalid, Problem, invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex._score_table import parse_table
 from vicinal.topologies.files._tabular import fold, index_folded, load_text
@@ -30,7 +30,8 @@ SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv", ".xlsx")
 _MOST_VOTERS = 10_000_000
 _MOST_ALTERNATIVES = 1_000_000
 
-_HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d+)?\s*:\s*(.*)")
+_HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d{1,18})?\s*:\s*(.*)")
+_COUNT = re.compile(r"\d{1,18}")
 _PLACES = re.compile(r"\s*(?:\{([\d,\s]*)\}|(\d+))\s*(?:,|$)")
 
 # A ranking, best first. Each rank is a tuple of tied alternatives, numbered from 0.
@@ -91,8 +92,17 @@ def worth(order: Order, count: int, ranks: str | Sequence[float], categories: in
     return found
 
 
-def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
+def read(
+    path: Path,
+    columns: Sequence[str] | None = None,
+    *,
+    decimal: str | None = None,
+    encoding: str | None = None,
+    sheet: str | None = None,
+) -> Ballots:
     """Read a preference file in the format given by its suffix.
+
+    The optional arguments are the keys of ``[environment]`` with the same names.
 
     Raises:
         Invalid: with the file, the line, and the found and expected content.
@@ -100,20 +110,31 @@ def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
     if path.suffix.lower() not in SUFFIXES:
         raise Invalid(Problem(KEY, f"got {shown(path.name)}", f"a file that ends in {listed(SUFFIXES)}"))
     notes: list[str] = []
-    try:
-        text = load_text(path, notes)
-    except (OSError, NotText, Unreadable) as error:
-        raise Invalid(
-            Problem(KEY, f"{path} cannot be read: {error}", "a text file in UTF-8, or a workbook")
-        ) from None
+    text = _load(path, notes, encoding, sheet)
     if path.suffix.lower() in (TABLE, ".tsv", ".xlsx"):
-        table = parse_table(path.name, text, columns)
+        table = parse_table(path.name, text, columns, decimal)
         return Ballots(
             table.names, table=table.rows, voter_column=table.voter_column, notes=(*notes, *table.notes)
         )
-    if columns is not None:
-        raise Invalid(Problem("environment.columns", f"given for {path.name}", "it only with a .csv file"))
+    for key, value in (("columns", columns), ("decimal", decimal)):
+        if value is not None:
+            raise invalid(
+                f"environment.{key}", f"given for {path.name}", "it only with a .csv file or a workbook"
+            )
     return _orders(path, text)
+
+
+def _load(path: Path, notes: list[str], encoding: str | None, sheet: str | None) -> str:
+    """Return the text of a preference file, or raise ``Invalid`` if it is unreadable."""
+    try:
+        return load_text(path, notes, encoding, sheet)
+    except (NotText, UnicodeError) as error:
+        expected = 'a text file in UTF-8, or environment.encoding, such as "cp1252"'
+        raise invalid(KEY, f"{path} cannot be read: {error}", expected) from None
+    except (OSError, Unreadable) as error:
+        raise invalid(KEY, f"{path} cannot be read: {error}", "a text file in UTF-8, or a workbook") from None
+    except LookupError:
+        raise invalid("environment.encoding", f"got {shown(encoding)}", "a known encoding") from None
 
 
 def rows(
@@ -225,7 +246,7 @@ def _orders(path: Path, text: str) -> Ballots:
             if key == "ALTERNATIVE NAME" and place:
                 names[int(place)] = value.strip()
             elif key in ("NUMBER ALTERNATIVES", "NUMBER VOTERS", "NUMBER CATEGORIES"):
-                if not value.strip().isdigit():
+                if not _COUNT.fullmatch(value.strip()):
                     raise _wrong(path, number, f"{key}: {value.strip()}", "a whole number")
                 said[key] = int(value)
             continue
@@ -256,7 +277,7 @@ def _orders(path: Path, text: str) -> Ballots:
 
 def _order(path: Path, number: int, line: str, count: int, categories: int) -> tuple[int, Order]:
     many, colon, rest = line.partition(":")
-    if not colon or not many.strip().isdigit() or int(many) < 1:
+    if not colon or not _COUNT.fullmatch(many.strip()) or int(many) < 1:
         raise _wrong(path, number, line, "a number of voters, a colon, and their ranking, best first")
     places: list[tuple[int, ...]] = []
     at = 0
@@ -265,7 +286,10 @@ def _order(path: Path, number: int, line: str, count: int, categories: int) -> t
         if found is None:
             raise _wrong(path, number, line, "numbers of alternatives, with ties in braces")
         inside = found[1] if found[1] is not None else found[2]
-        places.append(tuple(int(part) - 1 for part in inside.split(",") if part.strip()))
+        parts = [part.strip() for part in inside.split(",") if part.strip()]
+        if not all(map(_COUNT.fullmatch, parts)):
+            raise _wrong(path, number, line, f"alternatives from 1 to {count}, separated by commas")
+        places.append(tuple(int(part) - 1 for part in parts))
         at = found.end()
     every = [alternative for place in places for alternative in place]
     if any(not 0 <= alternative < count for alternative in every):

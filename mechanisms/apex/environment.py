@@ -87,7 +87,13 @@ def _read_scores(
     """
     environment, agents, labels = spec.environment, tuple(graph), graph.graph.get("labels", {})
     path = folder / environment.file
-    found = ballots.read(path, environment.columns)
+    found = ballots.read(
+        path,
+        environment.columns,
+        decimal=environment.decimal,
+        encoding=environment.encoding,
+        sheet=environment.sheet,
+    )
     notes = list(found.notes)
     voters = ballots._match(found, path.name, agents, labels)
     if voters is None:

@@ -87,7 +87,7 @@ class ScoresSection(Section):
     file: str | None = Field(
         default=None,
         min_length=1,
-        description="the path of a file of preferences: .soc, .soi, .toc, .toi, .cat or .csv",
+        description="the path of a file of preferences: .soc, .soi, .toc, .toi, .cat, .csv, .tsv or .xlsx",
     )
     ranks: Annotated[str | tuple[float, ...], PlainValidator(_ranks)] = Field(
         default="linear",
@@ -96,6 +96,9 @@ class ScoresSection(Section):
     columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2)] | None = Field(
         default=None, description="a list of at least 2 headers: the columns of a .csv file that hold scores"
     )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
     sample: bool | None = Field(
         default=None, description="true to draw a sample if the file has more voters than there are agents"
     )
@@ -107,7 +110,7 @@ class ScoresSection(Section):
 
     @model_validator(mode="after")
     def _one_way(self) -> ScoresSection:
-        for key in ("ranks", "columns", "sample"):
+        for key in ("ranks", "columns", "decimal", "encoding", "sheet", "sample"):
             if self.file is None and key in self.model_fields_set:
                 raise crossed(key, getattr(self, key), "no such key without environment.file")
         for key in ("scores", "alternatives", "items", "common"):

@@ -57,6 +57,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--cells", choices=("scores", "ranks"), help="whether a table's highest number is best, or 1")
     add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
     add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores or ranks")
+    add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
+    add("--encoding", metavar="NAME", help="character encoding, such as cp1252 (default: UTF-8)")
+    add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook (default: the first)")
     add(
         "--set",
         action="append",
@@ -113,7 +116,7 @@ def load(arguments: argparse.Namespace) -> LoadedScenario:
         loaded = resolve(place, json.dumps(data, default=str), data, origin)
     except ScenarioError as error:
         # Errors from reading preference files mention scenario keys. Show this command's options instead.
-        text = re.sub(r"environment\.columns( = \[\.\.\.\])?", "--columns", str(error))
+        text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "")) from None
     loaded.graph.graph["notes"] = (*notes, *loaded.notes)
     return loaded

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from tests.mechanisms.test_apex_fairness import judged, play, verdicts
@@ -142,3 +143,26 @@ def test_agents_with_too_few_permitted_places_are_named():
 def test_hold_keeps_a_bid_that_wins_the_favourite():
     _, run = play("items", [[1, 0], [0, 1]], rule="hold")
     assert set(run.results["a00"]["bids"]) == {2 * UNIT}
+
+
+@pytest.mark.parametrize(("option", "winner"), [("", "Tea"), ("--sheet=May", "Soup")])
+def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys):
+    with pd.ExcelWriter("t.xlsx") as book:
+        for sheet, tea in (("April", 9.5), ("May", 0.5)):
+            pd.DataFrame({"Name": ["Ada", "Ben"], "Tea": tea, "Soup": 4}).to_excel(book, sheet_name=sheet)
+    assert main(f"decide vote t.xlsx {option} --out=run --set=mechanism.rounds=100".split()) == 0
+    assert f"winner: {winner}" in capsys.readouterr().out
+
+
+def test_errors_name_the_options_for_encoding_and_decimal_mark(capsys):
+    Path("t.csv").write_text("Name;Café;Tea\nAda;1.250;3\nBen;4;(5)\n", "cp1252")
+    for options, hint in (
+        ("", "--encoding"),
+        ("--encoding=x", "--encoding"),
+        ("--encoding=cp1252", "--decimal"),
+    ):
+        assert main(f"decide vote t.csv {options}".split()) == 2
+        assert hint in capsys.readouterr().err
+    environment = load("vote t.csv --encoding=cp1252 --decimal=,").spec.environment
+    assert environment.alternatives == ("Café", "Tea")
+    assert environment.scores == {"Ada": (1250, 3), "Ben": (4, -5)}

@@ -14,6 +14,7 @@ from vicinal.interface.errors import Invalid
 from vicinal.mechanisms.apex import ballots
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies.files import reading
+from vicinal.topologies.files.table import read as read_table
 from vicinal.topologies.from_python import load
 
 TOWNS = nx.path_graph(["Köln", "New York", "Bonn"])
@@ -152,3 +153,83 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
             errors.append(str(error))
     assert 0 < len(errors) < 4 * len(cases)
     assert all("expected" in error for error in errors)
+
+
+@pytest.mark.parametrize("suffix", [*ballots.ORDERS, ballots.CATEGORIES])
+def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
+    head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"
+    orders = "2: 1,2,3\n1: 3,1,2\n" if suffix.startswith(".s") else "2: {1,2},3\n1: 3,{1, 2}\n"
+    texts = [head + orders, "3\n1,a\n2,b\n3,c\n3,3,2\n" + orders.replace(": ", ",")]
+    path, rng, errors = tmp_path / f"t{suffix}", random.Random(suffix), []
+    for text in texts * 400:
+        path.write_text(damage(text, rng).replace("9" * 400, "9" * 5000), "utf-8")
+        try:
+            names, scores = ballots.rows(path, ["a", "b"], "linear", 0)
+        except Invalid as error:
+            errors.append(str(error))
+        else:
+            assert all(len(row) == len(names) and np.isfinite(row).all() for row in scores.values())
+    assert 0 < len(errors) < 800
+    assert all("expected" in error for error in errors)
+
+
+@pytest.mark.parametrize(
+    "keys", ['file = "t.csv"\ndecimal = ","\nencoding = "cp1252"', 'file = "t.xlsx"\nsheet = "B"']
+)
+def test_a_scenario_says_how_to_read_its_ballots(keys, tmp_path):
+    (tmp_path / "t.csv").write_text("agent;Café;Tea\na;1.250;3\nb;4;5\n", "cp1252")
+    with pd.ExcelWriter(tmp_path / "t.xlsx") as book:
+        pd.DataFrame().to_excel(book, sheet_name="A")
+        pd.DataFrame({"agent": ["a", "b"], "Café": [1250, 4], "Tea": [3, 5]}).to_excel(book, sheet_name="B")
+    head = '[topology]\nnodes = ["a", "b"]\nedges = [["a", "b"]]\n[mechanism]\nname = "apex-voting"\n'
+    (tmp_path / "s.toml").write_text(f'{head}[environment]\nkind = "alternatives"\n{keys}\n')
+    loaded = load_scenario(tmp_path / "s.toml")
+    assert loaded.resolved()["environment"]["scores"] == {"a": [1250, 3], "b": [4, 5]}
+    assert load(loaded.resolved()).hash == loaded.hash
+
+
+def test_accounting_negatives(tmp_path):
+    path = tmp_path / "t.csv"
+    for text in ('agent,x\na,(0.5)\nb,"(1,200)"\n', "agent;x\na;(0,5)\nb;(1.200)\n"):
+        path.write_text(text)
+        assert values(path, [("a", "b")]) == {"a": [-0.5], "b": [-1200]}
+    for cell in ("10,12", "-3"):
+        path.write_text(f'agent,x\na,1\nb,"({cell})"\n')
+        with pytest.raises(ScenarioError, match=cell):
+            values(path, [("a", "b")])
+
+
+@pytest.mark.parametrize(
+    "head",
+    ["good,capacity\n,kW", "good,capacity\nunit,kW", "Our,Limits\ngood,capacity", ",Capacity\ngood,kW"],
+)
+def test_two_header_rows_above_capacities_of_goods(head, tmp_path):
+    (tmp_path / "t.csv").write_text(head + "\nheat,3\npower,4\n")
+    assert load(TOWNS, capacities=tmp_path / "t.csv").resolved()["environment"]["capacities"] == [3, 4]
+
+
+@pytest.mark.parametrize(
+    "head",
+    [
+        "from,to,capacity\n,,MW",
+        "From,To,Capacity\nBus,Bus,MW",
+        "Line,,Capacity\nfrom,to,MW",
+        "from,to,Line\n,,capacity",
+    ],
+)
+def test_two_header_rows_above_capacities_of_edges(head):
+    found = read_table(head + "\na,b,3\nb,c,4\n")
+    assert [edge[:3] for edge in found.links] == [("a", "b", "3"), ("b", "c", "4")]
+
+
+@pytest.mark.parametrize("kind", [bool, int])
+def test_lines_out_of_service_are_left_out(kind, tmp_path):
+    frame = pd.DataFrame({"from_bus": [*"abcc"], "to_bus": [*"bcad"], "in_service": map(kind, [1, 1, 0, 0])})
+    for source in save(frame, tmp_path, random.Random(0)):
+        loaded = load(source, mechanism=MINIMUM)
+        assert sorted(map(sorted, nx.Graph(loaded.graph).edges)) == [["a", "b"], ["b", "c"]]
+        assert any("2 rows with in_service false" in note for note in loaded.notes)
+        assert any(note.endswith("left out: d") for note in loaded.notes)
+    for state, message in (("maybe", "write true or false"), (False, "false in every row")):
+        with pytest.raises(ScenarioError, match=message):
+            load(frame.assign(in_service=state), mechanism=MINIMUM)

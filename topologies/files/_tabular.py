@@ -33,6 +33,8 @@ IDENTIFIER = re.compile(
     r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I
 )
 WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
+# In the second row of a header, these labels stand above a column of names.
+SUBHEADING = re.compile(r"-?|[(\[]\D*[)\]]|units?|name|id|no\.?|number|good|link|resource|bus|node", re.I)
 # These invisible characters are removed from input. They come from fixed-width exports and web pages, and
 # would make equal names differ.
 _INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
@@ -163,6 +165,14 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
             notes.append(f"line {line} repeats the header and is left out")
         elif line < rows[data][0] and not cells[0] and not body and rows[data][1][0]:
             notes.append(f"line {line} is read as units, which are ignored")
+        elif (
+            line < rows[data][0]
+            and not body
+            and cells[0]
+            and SUBHEADING.fullmatch(cells[0])
+            and len(header) == 2
+        ):
+            notes.append(f"line {line} is read as the second row of the header, and is ignored")
         else:
             body.append((line, cells))
     return header, body, separator

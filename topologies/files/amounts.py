@@ -23,11 +23,17 @@ _SYNTAX = {
 _TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0d", "--'   .,-")
 
 
+def _normalise(text: str) -> str:
+    """Replace typographic characters, and rewrite an accounting negative such as (0.5) as -0.5."""
+    text = text.translate(_TYPOGRAPHY).strip()
+    return f"-{text[1:-1].strip()}" if text.startswith("(") and text.endswith(")") else text
+
+
 def _marks(text: str) -> str:
     """Return the decimal marks under which the text is a valid number: ".", ",", both as ".,", or "" if it is
     not a number.
     """
-    text = text.translate(_TYPOGRAPHY).strip()
+    text = _normalise(text)
     return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))
 
 
@@ -44,6 +50,8 @@ def _detect_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
     for place, text in cells:
         if "," in text or "." in text:
             marks = _marks(text)
+            if marks == "," and "(" in text and "." not in text and separator != ";":
+                marks = ".,"  # (10,12) could be a pair, so it is no evidence of decimal commas.
             if len(marks) == 1 or "," in text or separator == ";":
                 first.setdefault(marks, f"{text} ({place})" if place else text)
     if "." in first and "," in first:
@@ -68,7 +76,7 @@ def amount(text: str, point: str) -> float:
     Raises:
         ValueError: if the text is not a finite number with that mark.
     """
-    plain = text.translate(_TYPOGRAPHY).strip()
+    plain = _normalise(text)
     if _SYNTAX[point].fullmatch(plain):
         value = float(re.sub("[, ']" if point == "." else "[. ']", "", plain).replace(",", "."))
         if math.isfinite(value):

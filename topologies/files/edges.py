@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal.interface.errors import listed
-from vicinal.topologies.files._tabular import SUMMARY, fold, fold_header
+from vicinal.topologies.files._tabular import SUBHEADING, SUMMARY, fold, fold_header
 from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable, counted
 
 if TYPE_CHECKING:
@@ -34,6 +34,9 @@ _NAME_THEM = 'set columns = ["FROM", "TO"] to name the columns that hold the end
 # These words are unlikely to be node names, so a row that contains one is probably a header.
 _TELLING = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
 _CARRIES = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
+_IN_SERVICE = dict.fromkeys(("true", "yes", "1", "1.0", ""), True) | dict.fromkeys(
+    ("false", "no", "0", "0.0"), False
+)
 _HIGHEST = 10  # the number of rows searched for a header, since a title may precede it
 NUMBER = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
 
@@ -62,7 +65,7 @@ def columns_of(rows: Rows) -> Columns:
                 below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
                 # If the two words recur in later rows, they are node names and this row is not a header.
                 if not below & {cells[a], cells[b]}:
-                    return _named(k, heads, a, b)
+                    return _named(k, _merge_headers(rows, k, a, b), a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
     if first is None:
         return Columns()
@@ -93,8 +96,34 @@ def _select_columns(rows: Rows, names: Sequence[str]) -> Columns:
         heads = [fold(cell) for cell in cells]
         if all(heads.count(name) == 1 for name in wanted):
             a, b, *capacity = map(heads.index, wanted)
-            return _named(k, [fold_header(cell) for cell in cells], a, b, *capacity)
+            return _named(k, _merge_headers(rows, k, a, b), a, b, *capacity)
     raise Unreadable(f"no header has each of {listed(names)} once; the first row is {listed(rows[0][1])}")
+
+
+def _merge_headers(rows: Rows, row: int, a: int, b: int) -> list[str]:
+    """Return the normalised column names of a header row. If it names no capacity, take that name from the
+    other row of a two-row header, such as "Capacity" above "MW".
+    """
+    heads = [fold_header(cell) for cell in rows[row][1]]
+    if any(map(_CARRIES.fullmatch, heads)):
+        return heads
+    above = rows[row - 1][1] if row else []
+    below = rows[row + 1][1] if _has_subheader(rows, row, a, b) else []
+    for k, head in enumerate(heads):
+        upper, lower = (fold_header(_cell(cells, k) or "") for cells in (above, below))
+        if k not in (a, b) and (k or head):
+            heads[k] = next(filter(_CARRIES.fullmatch, (upper + head, lower)), head)
+    return heads
+
+
+def _has_subheader(rows: Rows, row: int, a: int, b: int) -> bool:
+    """Return whether the header continues in the next row, as in "From,To,Capacity" above "Bus,Bus,MW"."""
+    if not 0 <= row < len(rows) - 1:
+        return False
+    cells = rows[row + 1][1]
+    # Two different names could be an edge.
+    ends = {end for k in (a, b) if (end := _cell(cells, k))}
+    return len(ends) < 2 and all(map(SUBHEADING.fullmatch, ends)) and not any(map(NUMBER.match, cells))
 
 
 def _named(row: int, heads: Sequence[str], a: int, b: int, capacity: int | None = None) -> Columns:
@@ -167,10 +196,14 @@ def _edge_rows(rows: Rows, columns: Columns, notes: list[str]) -> Rows:
     header = rows[columns.row][1] if columns.row >= 0 else []
     if columns.row > 0:
         notes.append(f"{counted(columns.row, 'row')} above the header left out")
-    if unused := [name for k, name in enumerate(header) if name and k not in columns[1:]]:
+    service = _find_service(header)
+    if unused := [name for k, name in enumerate(header) if name and k not in (*columns[1:], service)]:
         notes.append(f"edges join {header[columns.a]} and {header[columns.b]}; not read: {listed(unused)}")
     kept, skipped = [], []
-    for line, cells in rows[columns.row + 1 :]:
+    body = rows[columns.row + 1 :]
+    if _has_subheader(rows, columns.row, columns.a, columns.b):
+        skipped.append(body.pop(0)[0])
+    for line, cells in body:
         ends = [end for k in (columns.a, columns.b) if (end := _cell(cells, k))]
         if not ends or cells == header or (header and len(ends) == 1 and SUMMARY.fullmatch(ends[0])):
             skipped.append(line)
@@ -180,6 +213,45 @@ def _edge_rows(rows: Rows, columns: Columns, notes: list[str]) -> Rows:
             kept.append((line, cells))
     if skipped:
         notes.append(f"{counted(len(skipped), 'row')} without an edge left out, first in line {skipped[0]}")
+    if service is None:
+        return kept
+    states = [
+        (f"line {k}", _cell(cells, service), (_cell(cells, columns.a), _cell(cells, columns.b)))
+        for k, cells in kept
+    ]
+    return [kept[k] for k in _select_in_service(states, notes)]
+
+
+def _find_service(header: Sequence[str]) -> int | None:
+    """Return the index of the column ``in_service``, or None if there is none."""
+    return next((k for k, name in enumerate(header) if fold_header(name) == "inservice"), None)
+
+
+def _select_in_service(edges: Sequence[tuple[str, object, Sequence[object]]], notes: list[str]) -> list[int]:
+    """Return the indices of the edges that are in service, and add a notice about the others.
+
+    Args:
+        edges: each edge's location, its ``in_service`` cell (None if empty) and its endpoints.
+
+    Raises:
+        Unreadable: if a cell is neither true nor false, or no edge is in service.
+    """
+    kept, dropped = [], []
+    for k, (place, cell, _) in enumerate(edges):
+        state = _IN_SERVICE.get("" if cell is None else str(cell).casefold())
+        if state is None:
+            raise Unreadable(f"{place}: in_service is {cell!r}; write true or false")
+        if state:
+            kept.append(k)
+        else:
+            dropped.append(place)
+    if dropped:
+        if not kept:
+            raise Unreadable("in_service is false in every row")
+        notes.append(f"{counted(len(dropped), 'row')} with in_service false left out, first in {dropped[0]}")
+        lost = {end for *_, ends in edges for end in ends} - {end for k in kept for end in edges[k][2]}
+        if names := sorted(str(end) for end in lost if end is not None):
+            notes.append(f"nodes without an edge in service are left out: {listed(names)}")
     return kept
 
 
