@@ -192,8 +192,8 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
 
 
 def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
-    """Find the mechanisms that would ignore the agents' allocation bounds (floors or ceilings) although
-    another compared mechanism obeys them. Return the reason for excluding each, by label.
+    """Find the mechanisms to exclude from a comparison because they ignore the agents' minimum or maximum
+    allocations, which another mechanism obeys. Return the reason for each exclusion, by mechanism label.
     """
     refused: _Problems = {}
     sections = {
@@ -275,7 +275,9 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
 
 
 def _gini(values: Sequence[float]) -> float | None:
-    """Return the Gini index, or None if a value is negative beyond rounding or all are zero."""
+    """Return the Gini index, which measures the inequality of ``values``. Return None if all values are zero,
+    or if one is negative by more than a rounding error.
+    """
     total, count = math.fsum(values), len(values)
     if not total > 0 or min(values) < -1e-9 * total:
         return None

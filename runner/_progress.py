@@ -26,7 +26,7 @@ def _in_notebook() -> bool:
 
 
 class _NotebookLine:
-    """One line of a cell's output that is updated in place. It needs no widget extension."""
+    """A line of progress text in a notebook cell's output. It updates in place without a widget extension."""
 
     def __init__(self, text: str) -> None:
         display = importlib.import_module("IPython.display").display
@@ -77,8 +77,8 @@ def watch_run(
 
 @contextlib.contextmanager
 def count_runs(total: int, *, progress: bool | None) -> Iterator[Callable[[str], None]]:
-    """Show a counter of finished runs out of ``total``. Yield a function that advances the counter by one and
-    shows its argument as a remark.
+    """Display how many of ``total`` runs have finished. Yield a function to call after each run, with a
+    remark to show beside the count.
     """
     if progress is not False and _in_notebook():
         counter = itertools.count(1)

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-# From this many agents on, a run on the simulated network switches to lockstep, which steps the agents in
-# turn without a network. The simulated network takes about 300 microseconds per agent and round, ten times as
-# long as lockstep, so a round would take more than a second.
+# Simulated runs with at least this many agents switch to lockstep, which steps the agents in turn without a
+# network. The simulated network is ten times slower (about 300 microseconds per agent and round), so a round
+# of that size would take more than a second.
 LOCKSTEP_FROM = 4096
 
 
@@ -172,7 +172,8 @@ async def run_async(source: Source, **arguments: Any) -> Result:
         loaded = source
     else:
         loaded = from_python.load(source, **changes)
-        # Warn only about a scenario loaded here. A caller that loaded it has already seen the warnings.
+        # Issue the scenario's warnings only if this function loaded the scenario. A caller that passes a
+        # loaded scenario has already seen them.
         for note in loaded.notes:
             chosen.warn(note)
     chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
@@ -308,7 +309,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
-    # The result shares the collector's list, so warnings issued below also appear in the result.
+    # The result holds the collector's own list of warnings, not a copy, so it also gets later warnings.
     result = replace(result, notices=collector.notices)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:

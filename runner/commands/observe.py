@@ -215,9 +215,9 @@ async def _hear(
             raise watch.failure
         seconds = time.monotonic() - since
         if scribe is not None and (connection.losses or access.patient):
-            # The recorder may have reconnected later than the agents, and cannot request the telemetry it
-            # missed. Wait until the agents have retransmitted that telemetry, which they do unasked. The
-            # recorder warns of any remaining gaps when it stops.
+            # Wait for the agents to retransmit any telemetry that the recorder missed by reconnecting later
+            # than they did. The recorder cannot request that telemetry, but the agents resend it on their
+            # own. The recorder warns of any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(sum(AGAIN)):
                     await on_file.wait()

@@ -11,7 +11,8 @@ _SIGNS = dict(
     )
 )
 _BRAILLE = range(0x2800, 0x2900)
-# Column and row of the dot that each bit of a braille character stands for.
+# A braille character is a grid of dots, 2 wide and 4 high. Entry k is the (x, y) position of the dot that bit
+# k of the character's code turns on.
 _DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
 
 

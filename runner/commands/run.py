@@ -127,8 +127,9 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
-    """Ask the fork server, which creates the agents' processes, to import their modules and fork early. That
-    work then overlaps with this process's import of the launcher.
+    """Speed up the start of a run by having the fork server create the agents' processes in advance.
+
+    The server then imports the agents' modules while this process imports the launcher.
     """
     from vicinal.broker.mqtt import module_of
     from vicinal.interface.registry import life_of
@@ -214,8 +215,7 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
         arguments: the parsed command line, whose ``json`` and ``agents`` select the format.
         called: a path to print instead of the actual run directory.
     """
-    # The exit code must say whether the checks passed, even if the program reading the output closes the
-    # pipe.
+    # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
     with contextlib.suppress(standard_streams.ReaderLeft):
         if arguments.json:
             place = {"run_dir": str(called)} if called is not None else {}

@@ -41,8 +41,8 @@ class NodeKeyedDict(dict[str, Any]):
 
 
 def index_by_node(numbers: dict[str, Any], nodes: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a result's numbers, with each dict that is keyed by agent id wrapped so that it also accepts the
-    nodes of the user's graph as keys.
+    """Return a copy of ``Result.numbers`` in which per-agent values can be looked up either by agent id or by
+    the agent's node in the user's graph.
     """
     ids = {node: agent for agent, node in nodes.items() if node != agent}
     return {
@@ -157,8 +157,8 @@ def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:
 def _name_entries(
     layout: _ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
 ) -> Iterator[tuple[str, Any]]:
-    """Split one agent's value in a column of the outcome table into (name, cell) pairs, such as one per good.
-    A scalar gives a single pair with the name "".
+    """Split an agent's value, such as its allocation of several goods, into (name, cell) pairs for the
+    outcome table. A scalar value gives one pair with an empty name.
     """
     names = layout.own_names.get(agent, layout.names)
     if layout.of_agents:

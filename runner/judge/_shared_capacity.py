@@ -1,4 +1,5 @@
-"""Check that the components of a split network do not hand out one capacity twice.
+"""Check that the disconnected parts of a split network do not together allocate more of a resource than its
+capacity.
 
 A mechanism's own judge sees one component at a time, so it cannot detect this.
 """
@@ -17,21 +18,23 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Results
     from vicinal.topologies import LoadedScenario
 
-# The fraction by which rounding may push the total use above a capacity. A mechanism's stopping tolerance
-# replaces this limit if it is larger.
+# The relative tolerance for rounding errors when a resource's total use is compared with its capacity. The
+# check uses the larger of this value and the mechanism's stopping tolerance.
 _ROUNDING = 1e-9
 
 
 def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results]) -> dict[str, Any] | None:
-    """Return the total use and the capacity of the resource that the components of a split network together
-    overuse the most. Return None if no two components use the same resource.
+    """Find the most overused resource among those that several components of a split network share. Return
+    its total use and its capacity, or None if the components share no resource.
     """
     if len(components) < 2:
         return None
     game = loaded.game()
     uses = [loaded.environment.capacity_use(game, results) for results in components]
     stopping = game.rules.get("stopping", {})
-    user_scale = len(game.own) * (stopping.get("scale") or 0.0)  # each share may be off by tolerance * scale
+    # The stopping rule lets each agent's allocation be off by `stopping.tolerance * stopping.scale`, so the
+    # allowed error of the total grows with the number of agents.
+    user_scale = len(game.own) * (stopping.get("scale") or 0.0)
     shared: list[dict[str, Any]] = []
     for name, (_, capacity) in uses[0].items():
         amounts = [use[name][0] for use in uses if use[name][0] != 0.0]

@@ -43,8 +43,10 @@ class _RestrictedScenario(LoadedScenario):
         return self.whole.family
 
     def contract(self) -> dict[str, Any]:
-        """Return the public rules for this subset of agents. If the subset is connected, the rules state the
-        capacity that a component of its size could use. Otherwise they are those of the whole scenario.
+        """Return the mechanism's public rules for this subset of agents.
+
+        If the subset is connected, the rules state the resource capacity available to a component of its
+        size. Otherwise they are the rules of the whole scenario.
         """
         rules = self.whole.contract()
         return component_rules(rules, len(self.graph)) if nx.is_weakly_connected(self.graph) else rules
@@ -56,15 +58,17 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
     """
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
-    # Agent j's report is outdated if j finished together with i, and i has since restarted without j. If each
-    # considers the other absent, the network was partitioned and their epochs cannot be compared.
+    # Agent j's report is outdated if j finished together with its neighbour i, and i has since restarted
+    # without j. If each considers the other absent, keep both reports: the network was partitioned, so their
+    # restart counts (epochs) cannot be compared.
     outdated = {
         j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
     }
     gone = leavers(events)
     outdated |= {j for i, j in absences if j in gone and i not in gone}
     graph = _played_graph(loaded, reports, reports.keys() - outdated)
-    # Agents that died after their last message have no report, but still connect their neighbours.
+    # Add the agents that died after their last message. They left no final report, but their neighbours still
+    # belong to one component.
     graph.add_edges_from(
         [(i, j) for i in graph for j in reports[i].get("neighbours", ()) if j not in reports]
     )

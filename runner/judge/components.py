@@ -160,8 +160,8 @@ def _connected(starts: Collection[str], present: Mapping[str, Collection[str]]) 
 def _with_unknown(
     present: Mapping[str, set[str]], reports: Reports, links: Collection[tuple[str, str]]
 ) -> dict[str, set[str]]:
-    """Return the neighbour sets ``present``, extended by the scenario's edges between two departed agents. No
-    remaining agent can report those edges.
+    """Return each agent's set of neighbours from ``present``, with the edges between two departed agents
+    added. Those edges are taken from the scenario, because no remaining agent can report them.
     """
     absent = {j for report in reports.values() for j in report["absent"]}
     more = {i: set(others) for i, others in present.items()}
@@ -236,5 +236,7 @@ def common(what: str, values: Mapping[str, Any]) -> Any:
 
 
 def _differ(reports: Reports, i: str, j: str) -> bool:
-    """Return whether agent i considers j present although they ended in different epochs."""
+    """Return whether agent ``i`` counts its neighbour ``j`` as a participant, although the two ended in
+    different attempts at the computation (epochs).
+    """
     return j in reports[i]["neighbours"] and reports[i]["epoch"] != reports[j]["epoch"]

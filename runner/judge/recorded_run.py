@@ -91,10 +91,11 @@ class RecordedRun:
         return None
 
     def complete(self, name: str) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
-        """Return a measurement for the rounds in which every agent recorded it.
+        """Return the values of the measurement ``name`` for the rounds in which every agent recorded it.
 
         Returns:
-            rounds (R,) ascending; values (R, N, K), agents ascending.
+            The round numbers, and the values with shape (rounds, agents, goods). Rounds and agents are in
+                ascending order.
         """
         rounds, values, agents = self.record.goods(name)
         values = values[:, [k for k, agent in enumerate(agents) if agent in self.accounts]]

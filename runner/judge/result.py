@@ -1,4 +1,6 @@
-"""The result of a run: its communication statistics, its mechanism's numbers and the verdict."""
+"""The result of a run: its communication statistics, its outcome (such as allocations and prices), and
+whether it passed its checks.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +85,9 @@ class Result(RunStatistics):
         )
 
     def _count_negative_shares(self) -> int:
-        """Count the allocated amounts that are negative by more than the run's tolerance can explain."""
+        """Count the negative entries in the agents' allocations, ignoring those within the run's tolerance of
+        zero.
+        """
         shares = [x for q in self.quantities if q.share for own in q.values.values() for x in own]
         accuracy = (self.numbers.get("tolerance") or 0.0) * max(map(abs, shares), default=0.0)
         return sum(x < -accuracy for x in shares)
@@ -128,7 +132,9 @@ class Result(RunStatistics):
 
     @classmethod
     def made(cls, **said: Any) -> Result:
-        """Create a result from keyword arguments. Those that are not fields go into ``numbers``."""
+        """Create a result from keyword arguments. Arguments that name no field of ``Result`` are stored in
+        its ``numbers`` dict.
+        """
         names = {known.name for known in fields(cls)}
         facts = {name: said.pop(name) for name in names & said.keys()}
         return cls(**facts, numbers=said)
@@ -194,7 +200,7 @@ class Result(RunStatistics):
 
     @property
     def quantities(self) -> list[Quantity]:
-        """The quantities that tables and figures display."""
+        """The run's output quantities, such as allocations and prices, for display in tables and figures."""
         return list(self.family.quantities(self))
 
     @property
@@ -287,8 +293,8 @@ def judge(
 
 
 def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
-    """Return the numbers that ``Mechanism.judge`` computes for a run. For a user-defined mechanism, add the
-    agents' values in the outcome columns that it declares.
+    """Evaluate a run with ``Mechanism.judge`` and return the computed values by name. For a user-defined
+    mechanism, also include each agent's values for the declared columns of the outcome table.
     """
     columns = {}
     if mechanism._declared_outcome is not None and not mechanism._bundled:

@@ -88,7 +88,8 @@ def _is_ours(process: _Process) -> bool:
     """Return whether the process is the shell that runs this Compose project's Mosquitto. The check ensures
     that no other broker on the machine is ever killed.
     """
-    # The shell's parent is Docker's init, which has PID 1 only inside the container's namespace.
+    # Require the parent to have PID 1. The broker's shell is a child of Docker's init, which has that PID
+    # only when seen from inside the container's namespace.
     if process.parent != 1:
         return False
     try:
@@ -101,7 +102,8 @@ def _is_ours(process: _Process) -> bool:
 def _processes() -> Iterator[_Process]:
     for folder in Path("/proc").glob("[0-9]*"):
         try:
-            # The format is "PID (NAME) STATE PARENT ...", and NAME may contain any character.
+            # The file's format is "PID (NAME) STATE PARENT ...". Split at the last ")", because NAME may
+            # contain any character.
             before, _, after = (folder / "stat").read_text("ascii", "replace").rpartition(")")
         except (FileNotFoundError, ProcessLookupError):
             continue  # the process has just exited

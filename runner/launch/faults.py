@@ -45,8 +45,8 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.topologies import LoadedScenario
 
-# Duty cycle of a slow agent, in seconds: its process runs for a fraction of this period and is paused for the
-# rest.
+# A slow agent is emulated by pausing and resuming its process in a cycle. This is the cycle's length in
+# seconds.
 SLOW_PERIOD = 0.05
 # Seconds between two checks of whether a killed process has restarted.
 LOOK_EVERY = 0.05
@@ -375,8 +375,8 @@ def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, ow
 
 
 def check_shares(events: Sequence[AnyEvent], shares: Sequence[Sequence[str]]) -> None:
-    """Check that an agent that joins late or crashes permanently shares its process only with agents that the
-    same event names. These faults always affect a whole process.
+    """Reject a late join or a permanent crash that names only some of the agents in a process. These faults
+    always affect the whole process.
 
     Raises:
         UserError: naming the agents.

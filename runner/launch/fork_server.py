@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-# Agents' arrays are small, so BLAS threads would only compete for the cores.
+# The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
+# threads would only compete for the cores.
 _THREADS = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
 # The maximum number of file descriptors in one message to the fork server, which reads this many at once.
 _AT_ONCE = 64
@@ -58,13 +59,13 @@ class ForkServer:
     def prepare(self, played: Sequence[str]) -> None:
         """Send the server the modules to preload and the current limit on open files."""
         order = {"played": played, "files": resource.getrlimit(resource.RLIMIT_NOFILE)}
-        # If the fork server has exited, the task that reads its socket reports that.
+        # Ignore a broken connection, because the task that reads this socket reports the fork server's exit.
         with contextlib.suppress(ConnectionError):
             self.control.sendall(json.dumps(order).encode() + b"\n")
 
     def lines(self, count: int) -> list[socket.socket]:
-        """Return the runner's end of the control socket of each host process. If fewer than ``count`` hosts
-        exist, have the fork server fork the missing ones.
+        """Return the sockets through which the runner controls the agent processes, one per process. If fewer
+        than ``count`` processes exist, fork the missing ones first.
         """
         pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
         self._lines += [mine for mine, _ in pairs.values()]
@@ -78,7 +79,8 @@ class ForkServer:
             for first in range(0, len(every), _AT_ONCE):
                 some = every[first : first + _AT_ONCE]
                 numbers = "".join(f"{host}\n" for host, _ in some).encode()
-                # If the fork server has exited, the task that reads its socket reports that.
+                # Ignore a broken connection, because the task that reads this socket reports the fork
+                # server's exit.
                 with contextlib.suppress(ConnectionError):
                     socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
         finally:

@@ -48,8 +48,8 @@ if TYPE_CHECKING:
 STALL_TIMEOUT = 60.0
 # Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
-# The recorder starts after the agents, but waits at most this many seconds for them, so that agents that join
-# late do not hold it up.
+# The maximum number of seconds for which the recorder's start is delayed to let the agents start first.
+# Without a limit, agents that join late would hold up the recorder.
 HEAD_START = 0.5
 # A weight for estimating the machine's load. One separate process that sends heartbeats costs about as much
 # as this many agents that share a process.
@@ -189,9 +189,10 @@ async def run_processes(
                 stores={agent: str(directory) for agent, directory in stores.items()},
                 sync=recovery.durable == "round",
                 import_path=[str(Path(folder).resolve()) for folder in settings.import_path],
-                # Let agents retry a failed first connection in two cases. The embedded broker is monitored,
-                # so a failure only means that the machine is stalled or the broker is moving its data
-                # directory. With restarts enabled, any broker may be down when an agent process restarts.
+                # Let agents retry a failed first connection if the broker is embedded or restarts are
+                # enabled. The embedded broker is monitored, so a failure only means that the machine is
+                # stalled or the broker is moving its data directory. A restarted agent process may find any
+                # broker temporarily down.
                 patient=own or recovery.restart,
             )
             return {

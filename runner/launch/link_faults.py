@@ -96,6 +96,7 @@ def _reader(client: Client) -> str:
     """Return the id of the agent that owns a connection, or "" for other clients."""
     if match := _AGENT.match(client.client_id):
         return match[1]
-    # In containers, each agent has its own user name and the client id only repeats it.
+    # Fall back on the user name. In containers, each agent has its own user name, which is also its client
+    # id.
     user = client.user or ""
     return user.removeprefix(_USER) if user.startswith(_USER) else ""

@@ -29,8 +29,8 @@ class RestartStormDetector:
         self._warn, self._named = warn, set[str]()
 
     def heard(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Warn if an agent's progress message shows that it rejects excessive requests to restart the
-        protocol. The warning names the neighbour that caused the most restarts.
+        """Warn if an agent reports that its neighbours ask too often to restart the protocol, so that it
+        rejects their requests. The warning names the neighbour that caused the most restarts.
         """
         if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
             return
@@ -135,8 +135,10 @@ class LaunchState:
                 self._left(host)
 
     def ended(self, host: int, code: int) -> None:
-        """Handle the exit of a host process, and restart it if that is allowed. Otherwise mark its agents as
-        lost if the run may continue without them, or else fail the run if their results are missing.
+        """Handle the exit of an agent process (host) by restarting it, if restarts are allowed.
+
+        Without a restart, its agents are marked as lost if the run may continue without them. If the run
+        needs them and their results are missing, the run fails.
         """
         gone = self.roll.gone
         missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
@@ -203,8 +205,8 @@ def who_waits(progress: Mapping[str, Mapping[str, Any]]) -> str:
     waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
     if not progress:
         return "no agent has reported"
-    # The waiting agent in the earliest round is the most likely to wait directly for the agent that caused
-    # the stall.
+    # Describe the waiting agent that is furthest behind, because it is the most likely to be a neighbour of
+    # the agent that caused the stall.
     agent = min(waiting or progress, key=lambda a: (progress[a]["round"], a))
     info = progress[agent]
     awaited = ", ".join(waiting.get(agent, ())) or "nobody"

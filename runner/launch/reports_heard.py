@@ -146,8 +146,8 @@ class ReportCollector:
             self._down.discard(agent)
 
     def _count(self, agent: str, account: dict[str, Any]) -> None:
-        """Save an agent's latest message counters. A higher incarnation number than before means that its
-        process has restarted, so count one restart.
+        """Save an agent's latest message counters. Also count a restart if they come from a newer process (a
+        higher incarnation number) than the previous counters.
         """
         known = self._incarnations.setdefault(agent, account["incarnation"])
         if account["incarnation"] > known:

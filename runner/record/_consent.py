@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 @dataclass
 class _Policy:
-    """Whether a command refuses, or asks about, the Python code stored in a run directory. Calls through the
-    Python API print the file names but never ask.
+    """A command's policy for Python code stored in a run directory: refuse to run it, or ask the user first.
+    Calls through the Python API print the file names but never ask.
     """
 
     forbid: bool | None = None  # None if the command has no --no-code

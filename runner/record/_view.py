@@ -65,7 +65,8 @@ def write_start(directory: Path, loaded: LoadedScenario, *, live: bool) -> None:
     if live and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
         try:
             view["target"] = loaded.family.target(loaded.game())
-        # The target is only for display, so continue. The run itself reports errors in the user's code.
+        # Do not abort if the target values cannot be computed, because they are only for display. The run
+        # itself reports errors in the user's code.
         except Exception as error:
             view["target_error"] = repr(error)
     _write(directory, view)
@@ -122,8 +123,8 @@ class StoredMechanism(Mechanism):
             main: dict[str, Any] = {"extra": tuple(Column(**column) for column in outcome["extra"])}
             main |= {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
             vars(self)["outcome"] = OutcomeSpec(**main)
-            # An outcome's layout names a function to call, so take it from the installed mechanism and never
-            # from view.json.
+            # Take the layout of the outcome table from the installed mechanism. The layout names a function
+            # to call, so reading it from view.json would let that file choose the code to run.
             if self._base._declared_outcome is not None and self._checks is None:
                 vars(self)["outcome"] = self._base._declared_outcome
 

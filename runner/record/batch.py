@@ -15,25 +15,26 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 BATCH_VERSION = 2
-# A batch with this many column names of maximum length still fits into one message.
+# The maximum number of measurement names in a batch. This many names of maximum length still fit into one
+# message.
 MAX_COLUMNS = 8192
 # Measurement names are restricted so that analysis tools accept them as column names without quoting.
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
-# Round numbers are sent as float64, which represents integers exactly up to this value.
+# The largest valid round number. Rounds are sent as float64, which represents integers exactly up to 2**53.
 _MAX_ROUND = 2.0**53
 _OURS = integer(BATCH_VERSION, BATCH_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """One agent's measurements for several rounds.
+    """One agent's measurements for several rounds, with one row per round and one column per measurement.
 
     Attributes:
         agent: the agent's id.
-        columns: the c measurement names.
-        rounds: non-negative round numbers, shape (n,).
-        times: Unix seconds, shape (n,).
-        values: finite numbers, shape (n, c).
+        columns: the measurement names.
+        rounds: the non-negative round number of each row.
+        times: the time of each row, in Unix seconds.
+        values: the finite measured values, with shape (rounds, measurements).
         last: whether this is the agent's final batch.
         epoch: the epoch of the measurements.
         origin: the incarnation that started numbering this epoch's rows from 0.
@@ -59,20 +60,22 @@ class Batch:
 
     @property
     def stream(self) -> tuple[int, int]:
-        """The pair (epoch, origin) that identifies this batch's telemetry stream. An agent numbers the rows
-        of each stream from 0, and ``origin`` says which incarnation of its process began the stream.
+        """The identifier (epoch, origin) of the telemetry stream that this batch belongs to. A stream is a
+        sequence of an agent's recorded rounds, numbered from 0.
+
+        ``origin`` says which incarnation of the agent's process began the stream.
         """
         return self.epoch, self.origin
 
     @property
     def end(self) -> int:
-        """The sequence number that follows this batch's last row. In an agent's final batch, the ``last``
-        flag takes up one extra number.
+        """The first sequence number after this batch. Each recorded round takes one number, and the end
+        marker of an agent's final batch takes one more.
         """
         return self.first + len(self.rounds) + self.last
 
     def since(self, row: int) -> Batch:
-        """Return the batch without the rows numbered below ``row``."""
+        """Return the batch without the recorded rounds whose sequence numbers are below ``row``."""
         skip = max(row - self.first, 0)
         return replace(
             self,

@@ -36,10 +36,11 @@ SCHEMA: Mapping[str, str] = {
     "name": "category",
     "value": "float64",
 }
-# The number of rows per Parquet chunk file. They take about 2 MB in memory and 10 ms to write.
+# The number of measured values (table rows) to buffer before writing a Parquet file. That many take about 2
+# MB in memory and 10 ms to write.
 PART_ROWS = 50_000
-# Runs with more rows than this keep their separate chunk files, because `merge` sorts in memory and needs
-# about 100 bytes per row.
+# The maximum number of measured values (table rows) that `merge` combines into one file. Larger runs keep
+# their separate files, because merging sorts in memory and needs about 100 bytes per row.
 MERGE_ROWS = 10_000_000
 
 
@@ -155,8 +156,8 @@ class Record:
         computation, ``epoch`` selects the attempt, by default the last.
 
         Returns:
-            The R rounds in which any agent recorded it (ascending), the values with shape (R, N), and all N
-                agents of the record. Missing values are NaN. For duplicate rows, the later one is used.
+            The rounds in which any agent recorded it (ascending), the values with shape (rounds, agents), and
+                all agents of the record. Missing values are NaN. For duplicate rows, the later one is used.
         """
         mask = self.name == self.names.index(name) if name in self.names else np.zeros(len(self), bool)
         mask &= self.epoch == (self.epoch.max(initial=0) if epoch is None else epoch)
@@ -170,7 +171,8 @@ class Record:
         and several goods as ``name.0``, ``name.1`` and so on.
 
         Returns:
-            Rounds (R,), values (R, N, K) and agents (N,). K is 1 for a scalar or missing measurement.
+            The rounds, the values with shape (rounds, agents, goods), and the agents. The last axis has
+                length 1 for a scalar or missing measurement.
         """
         parts = [name]
         if name not in self.names and f"{name}.0" in self.names:
@@ -199,7 +201,7 @@ class Record:
         entries. Agents without such a round are omitted.
         """
         _, values, agents = self.goods(name)
-        # This mask has one row per round and one column per agent.
+        # known[round, agent] is true if the agent recorded every entry of the vector in that round.
         known = np.asarray(~np.isnan(values).any(axis=2))
         return {
             i: values[own.nonzero()[0][-1], k].tolist()
@@ -269,7 +271,8 @@ def merge(run_dir: str | os.PathLike[str]) -> Path | None:
     columns = (record.name, record.agent, record.round, record.epoch)
     order = np.lexsort(columns)
     keys = np.stack([column[order] for column in columns])
-    # lexsort is stable, so the last row in each group of equal keys is the newest.
+    # If a measurement was recorded more than once, keep the newest copy. It sorts last, because lexsort is
+    # stable.
     final = np.append((keys[:, 1:] != keys[:, :-1]).any(axis=0), True)
     keep = order[final]
     table = _table(
@@ -343,7 +346,7 @@ def _numbers(column: Any) -> NDArray[Any]:
 
     pyarrow's own conversions import pandas if it is installed, which takes half a second.
     """
-    # Files written by other tools may have nulls or other types.
+    # Fall back on pyarrow's conversion for nulls and unexpected types, which files from other tools may have.
     if column.null_count or str(column.type) not in ("int32", "int64", "double"):
         return np.asarray(column)
     whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))

@@ -1,4 +1,5 @@
-"""Tracking of received telemetry rows, to detect duplicates, gaps and losses.
+"""Track which telemetry rows the recorder has received, to detect duplicates, gaps and losses. A row holds
+one agent's measurements for one round.
 
 Agents number their rows (``vicinal.node.driver.telemetry``). A batch that follows a gap is discarded. The
 agent retransmits all unacknowledged rows, so the batch is accepted once the gap is filled.

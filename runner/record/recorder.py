@@ -52,8 +52,8 @@ if TYPE_CHECKING:
 REPORT_EVERY = 0.5  # seconds
 # Seconds between two writes to disk. A killed recorder loses at most this many seconds of data.
 FLUSH_EVERY = 1.0
-# Maximum number of buffered rows (80 MB) when the disk is slower than the network. Further batches are
-# counted and dropped without acknowledgement, so agents retransmit them.
+# The maximum number of measured values to buffer (80 MB) when the disk is slower than the network. Further
+# batches are counted and dropped without acknowledgement, so agents retransmit them.
 HOLD_ROWS = 2_000_000
 # Seconds to wait, after the stop command, for messages that the broker still has queued.
 DRAIN_SECONDS = 2.0
@@ -302,8 +302,8 @@ async def _standard_input() -> asyncio.StreamReader:
 
 
 def _to_stdout(event: Mapping[str, Any]) -> None:
-    # Bypass Python's buffer, whose flush at exit would fail again on a closed pipe. If the runner is gone,
-    # stdin closes too, and the record is still completed.
+    # Write unbuffered, because flushing Python's buffer at exit would fail on a closed pipe. Ignore write
+    # errors: if the runner is gone, stdin closes too, and the recorder then saves its data and exits.
     with contextlib.suppress(OSError):
         os.write(1, json.dumps(event).encode() + b"\n")
 

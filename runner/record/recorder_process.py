@@ -89,7 +89,7 @@ class RecorderProcess:
             self._warn("the recorder never became ready; the run is not recorded")
             self._end_at_once()
         elif not self._ready.is_set():
-            # The run was cancelled during start-up, so the recorder has no data to flush.
+            # Kill the recorder at once. The run was cancelled during start-up, so there is no data to flush.
             self._end_at_once()
         else:
             self._order_to_stop()

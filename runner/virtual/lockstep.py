@@ -99,8 +99,8 @@ def run_stepped(
     began = time.monotonic()
     scribe = _LockstepRecorder(parts, directory)
     report_at, first = began, next(iter(parts))
-    # The progress display gets all measurements of the first agent so far. They are accumulated here, because
-    # an agent records constant values only once.
+    # The latest value of each of the first agent's measurements, for the progress display. Values are kept
+    # between rounds, because an agent records constant values only once.
     facts: dict[str, float] = {}
     # For each agent, count the rounds in which it sent messages addressed to single neighbours.
     private: Counter[str] = Counter()

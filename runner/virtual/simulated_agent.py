@@ -138,8 +138,8 @@ class Incarnation:
         self.wake()
 
     def wake(self) -> None:
-        """Schedule a wake-up at the exact time of the agent's next timeout, if the agent cannot wait for the
-        simulation's next periodic check of all timers.
+        """Schedule a wake-up for the agent's next timeout if it must fire on time. Other timeouts wait for
+        the simulation's periodic check of all timers.
 
         Asynchronous ticks and retransmissions after message loss need this precision.
         """

@@ -147,8 +147,8 @@ class World:
         return not self._unfinished and self.contradiction() is None
 
     def contradiction(self) -> str | None:
-        """Describe an agent whose neighbour does not list it as a peer, or is in a different epoch (restart
-        of the protocol). Return None if there is no such agent.
+        """Describe a pair of neighbours that disagree about being connected, or that are in different
+        attempts at the protocol (epochs). Return None if all neighbours agree.
         """
         agents = self.agents
         for name, agent in agents.items():

@@ -102,7 +102,9 @@ def test_the_bound_on_the_distance_to_the_optimum_is_one(seed, size):
     ids=lambda spec: f"{spec['family']}-{spec.get('alpha', '')}",
 )
 def test_a_link_is_shared_where_slopes_are_equal(spec):
-    """Test that two agents who share a link optimally have equal marginal values per unit of capacity."""
+    """Test that the optimal allocation of a shared link gives both agents the same marginal utility per unit
+    of the link's capacity.
+    """
     other = {"family": "log", "w": 2.0, "s": 1.0}
     link = LinkConstraint("l", 3.0, {"a": 1.0, "b": 2.0})
     sides = {

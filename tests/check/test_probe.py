@@ -60,8 +60,8 @@ LEAKS = {
 async def test_whatever_a_broker_lets_by_is_named(ring, leak):
     more, complaint = LEAKS[leak]
     if leak == "reads what is private":
-        # The probe sends an agent's direct messages only to its alphabetically first neighbour. For a01 that
-        # is a00, which may read them anyway. So let a00 read the messages from a03 to a02 instead.
+        # Leak the direct messages from a03 to a02. Leaking those of a01 would show nothing: the probe sends
+        # them only to a01's alphabetically first neighbour, a00, which may read them anyway.
         more = {"subscribe": (topics.to(RUN, "a03", "a02"),)}
 
     def leaky(grant):

@@ -23,7 +23,7 @@ from vicinal.topologies import load_scenario
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.timeout(2 * WAIT),
-    # Never run against the developer's current kubectl context.
+    # Require the temporary test cluster, so that these tests never use the developer's own kubectl context.
     pytest.mark.skipif("VICINAL_CLUSTER" not in os.environ, reason="needs the cluster of docker/cluster.sh"),
 ]
 WITH_CHART = pytest.mark.skipif(

@@ -27,7 +27,8 @@ from vicinal.topologies import load_scenario
 WAIT = 240.0
 # Environment variable with colon-separated directories to mount into every container. See .ci/docker.
 MOUNTS = "VICINAL_TESTS_MOUNTS"
-# A round in the middle of the demo's run, when all agents are running the mechanism.
+# The round at which tests block an agent in order to inject a fault. By this round, all agents of the demo
+# are running the mechanism.
 IN_PLAY = 40
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(2 * WAIT)]

@@ -86,8 +86,8 @@ async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
         will = topics.status(deployment.project.run, "a01")
         await reader.transport.subscribe([will])
         agent.kill()
-        # The broker delivers in subscription order. So when this client receives the killed agent's MQTT last
-        # will, the recorder has already been sent it.
+        # Wait until this client receives the killed agent's MQTT last will. By then the broker has also sent
+        # the will to the recorder, because it delivers in subscription order.
         await reader.until(lambda: will in reader.heard and status.read(reader.heard[will]).state == DOWN)
     recorder = deployment.processes["recorder"]
     recorder.send_signal(signal.SIGTERM)

@@ -113,7 +113,7 @@ def test_the_class_of_the_page_is_a_strategy(tmp_path, capsys, monkeypatch):
     late, honest = json.loads(said)["points"]
     assert honest["learning"]["payoffs"] == json.loads(said)["honest"]["payoffs"]
     # An agent that starts to deviate late converges to the same payoff as one that deviates from the first
-    # round. The runs take different paths, so their payoffs are not exactly equal.
+    # round. Compare the payoffs approximately, because the two runs converge along different paths.
     early = experiment(
         ExperimentSetup.of(load_scenario("star-9")), DeviateOptions(("a02",), "exaggerate", (0.5,))
     ).points[0]

@@ -87,8 +87,8 @@ def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
 
 @pytest.mark.parametrize("shift", [-1.0, 0.25, 2.0])
 def test_a_shifted_quadratic_loses_its_closed_form_against_held_prices(shift):
-    # The agent's utility is theta x^2 + sigma x, and it adds `shift` to sigma. At a fixed price, it therefore
-    # buys shift / (2 |theta|) more than is optimal.
+    # The agent's utility for x units of the good is theta x^2 + sigma x. It deviates by adding `shift` to
+    # sigma, so at a fixed price it buys shift / (2 |theta|) units more than is optimal.
     (theta,) = stage("private").loaded.utilities["a02"]["theta"]
     _, of = held("private")
     lost = paid(of, build({"name": "shift", "size": shift, "seed": 0})) - paid(of, Strategy(0.0))
@@ -125,7 +125,8 @@ def test_who_commits_to_a_lie_gains_while_the_others_learn_and_not_while_they_ho
 def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilibrium():
     report = tried("unicast", "exaggerate", 0.7, 1.0)
     lie, honest = report.points
-    # These are the 15.3 % gain and the 1.1 % loss quoted in docs/deviate.md.
+    # Check the figures in docs/deviate.md: hiding demand gains 15.3 % without a mechanism, and loses 1.1 % at
+    # the mechanism's equilibrium.
     assert lie.naive["a3"] / report.naive["a3"] == pytest.approx(0.153, abs=5e-4)
     assert lie.held["a3"] / report.honest.payoffs["a3"] == pytest.approx(-0.011, abs=5e-4)
     assert honest.naive["a3"] == honest.held["a3"] == 0.0
@@ -133,8 +134,9 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
 
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(strategy, size):
-    # With weak budget balance, an agent pays only amount times price, and the other agents take prices as
-    # given. The deviator therefore gains exactly as much as under price iteration without a mechanism.
+    # With weak budget balance, an agent pays only its allocation times the price, and the other agents take
+    # prices as given. The deviating agent therefore gains exactly as much as under price iteration without a
+    # mechanism.
     report = tried("unicast, weak", strategy, size)
     lie = next(p for p in report.points if p.size == size)
     assert lie.learning.rest
@@ -144,8 +146,8 @@ def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(s
 
 @pytest.mark.parametrize("part", [0.05, 0.5])
 def test_withheld_prices_cost_their_square(part):
-    # On a link at full capacity, the price p that an agent quotes affects its tax only through the penalty (p
-    # - pbar)^2, where pbar is the other agents' mean quote.
+    # On a link at full capacity, the price that an agent quotes affects its tax only through a penalty: the
+    # squared difference between its quote and the other agents' mean quote.
     contracts = contracts_of(stage("unicast").loaded.game())
     price = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).prices["corn"]
     (lie,) = tried("unicast", "free-ride", part).points

@@ -1,6 +1,4 @@
-"""A fixture that makes the seeds hard-coded in tests generate the same simulation cases when new mechanisms
-are added.
-"""
+"""A fixture that keeps each test seed's simulation case unchanged when new mechanisms are added."""
 
 import pytest
 

@@ -1,5 +1,5 @@
-"""Select generated simulation cases by their number of agents. Rejected cases skip their expensive fault-free
-reference run.
+"""Generate simulation cases with a limited number of agents. Larger cases are discarded before their
+expensive fault-free reference run is computed.
 """
 
 import contextlib

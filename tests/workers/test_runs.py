@@ -87,7 +87,8 @@ async def test_a_run_that_is_called_off_leaves_nothing_on_the_workers(url, gate)
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running
-    # No worker task remains. Each task waits for its agent process to exit, so no process remains either.
+    # Check that no Dask task remains. Each task waits for its agent process to exit, so this also shows that
+    # no agent process remains.
     assert sum(errands._under_way.values()) == 0
     assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 

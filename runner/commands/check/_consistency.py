@@ -92,7 +92,9 @@ def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
 
 
 def _long_distance(graph: nx.DiGraph) -> int:
-    """Return a lower bound of the diameter from two breadth-first searches; exact on trees."""
+    """Return a lower bound on the graph's diameter, found by two breadth-first searches. The bound is exact
+    for a tree.
+    """
     undirected = graph.to_undirected(as_view=True)
     distances = nx.single_source_shortest_path_length(undirected, next(iter(graph)))
     return int(
@@ -102,8 +104,8 @@ def _long_distance(graph: nx.DiGraph) -> int:
 
 def _disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
-        # Skip `satisfied`, which the stop-round check covers. In asynchronous mode, also skip the round
-        # counts, because each agent counts its own steps.
+        # Do not compare the agents' convergence flags (`satisfied`) here, because `stop_round` checks them.
+        # In asynchronous mode, also skip the round counts, because each agent counts its own steps.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
             continue
         values = {agent: result[name] for agent, result in evidence.results.items()}
@@ -114,8 +116,10 @@ def _disagreements(evidence: RecordedRun) -> Iterator[str]:
 
 
 def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
-    """Yield a message for each result field that an agent lacks or reports with another type than most
-    agents. Such a field is the likely cause if evaluating the run raises an exception.
+    """Yield a message for each field of an agent's result that is missing or has a different type than in
+    most agents' results.
+
+    If evaluating the run raises an exception, such a field is the likely cause.
     """
     results = evidence.results
     for name in sorted({name for result in results.values() for name in result}):

@@ -20,8 +20,10 @@ if TYPE_CHECKING:
 
 
 def verify_reported(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the mechanism's checks for one connected component of the graph. If a participating agent left no
-    final report, the recomputation of the agents' results is marked as not checked.
+    """Yield the mechanism's checks for one connected component of the graph.
+
+    If a participating agent left no final report, the check that recomputes the agents' results is marked as
+    not checked.
     """
     mechanism, reports = evidence.loaded.family, evidence.accounts
     missing = {j for report in reports.values() for j in report.get("neighbours", ())} - reports.keys()

@@ -135,7 +135,8 @@ def _told(path: Path) -> dict[str, Any]:
 
 
 def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, float]:
-    """Parse ``CHECK=VALUE`` options. ``own`` lists the names of mechanism-specific checks.
+    """Parse the ``--tolerance CHECK=VALUE`` options. CHECK names either a standard check or one of the
+    mechanism's own checks, which are listed in ``own``.
 
     Raises:
         UserError: if a value is invalid or a check is unknown. The message suggests the nearest name.

@@ -46,7 +46,7 @@ Line = Check  # former name of Check
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
-# The name of the check for agents without a result. The output includes this check only when it fails.
+# The name of the check that every agent has a result. `vicinal check` prints this check only if it fails.
 _RESULTS = "missing-results"
 _NO_CODE = "this needs the run's code, and --no-code was given"
 # The names of the checks, in the order in which they are printed. Mechanism-specific checks are printed just
@@ -127,7 +127,9 @@ def judge(directory: Path, tolerances: Mapping[str, float] | None = None) -> Jud
 
 
 def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
-    """Apply the user's tolerances, add the check of ``result.json``, and collect the results."""
+    """Build a run's ``Judgement`` from its checks. This applies the user's tolerances and adds a check of the
+    outcome stored in ``result.json``.
+    """
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
         stored = unchecked(STORED_RESULT, "result.json is compared only if no other check fails")
@@ -141,7 +143,8 @@ def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str,
 
 
 def lines_of(evidence: RecordedRun) -> list[Line]:
-    """Run all checks except the broker probe and the comparison with ``result.json``.
+    """Run the checks on a recorded run. The test of the broker's permissions (``--probe``) and the comparison
+    with ``result.json`` are done elsewhere.
 
     Raises:
         UserError: see ``judge``.
@@ -219,8 +222,8 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
 
 
 def _last_rows(evidence: RecordedRun) -> str | None:
-    """Check that all agents' telemetry ends in the same round, within the number of rounds they report.
-    Return a description of the mismatch, or None if there is none or the run was asynchronous.
+    """Return an error message if the agents' telemetry ends in different rounds, or covers more rounds than
+    the agents reported. Otherwise return None. Asynchronous runs are not checked.
     """
     record = evidence.record
     if evidence.free or not len(record):

@@ -109,7 +109,8 @@ class _ProbeConnection:
 
 
 async def own(loaded: LoadedScenario, run: str) -> Check:
-    """Start an embedded broker with the scenario's users and permissions, and probe it.
+    """Start an embedded broker with the scenario's users, and test whether it enforces their topic
+    permissions.
 
     Raises:
         UserError: if the broker cannot be started.
@@ -299,7 +300,9 @@ def _first(voice: _ProbeConnection) -> str:
 def _line(
     place: ProbeTarget, voices: list[_ProbeConnection], witness: _ProbeConnection | None, word: str, what: str
 ) -> Check:
-    """Build the probe's verdict from the messages that each connection received."""
+    """Return the verdict on whether the broker enforced its permissions, given the messages that each
+    connection received.
+    """
     breaches: list[str] = []
     for voice in voices:
         assert voice.user is not None

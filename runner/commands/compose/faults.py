@@ -69,7 +69,9 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTar
 
 
 def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, Any]:
-    """Return the recorder's fault injection settings. ``secrets`` is the directory of its certificate."""
+    """Return the settings with which the recorder's container injects faults. ``secrets`` is the directory
+    that holds the recorder's TLS certificate.
+    """
     files = f"{secrets}/recorder.pem", f"{secrets}/recorder-key.pem"
     return asdict(
         FaultEndpoints(
@@ -79,8 +81,9 @@ def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) 
 
 
 def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
-    """Return Compose settings for the broker that let the recorder, which injects the faults, decide when a
-    killed broker restarts. The settings are empty if no fault kills the broker.
+    """Return the extra Compose settings that the broker needs if a fault kills it, or no settings otherwise.
+
+    They let the recorder, which injects the faults, decide when the killed broker restarts.
     """
     if harm is None or not harm.broker:
         return {}

@@ -36,7 +36,8 @@ GUEST = "guest"
 # For NATS on Kubernetes: the server names that the Helm chart assigns, and the file that lists the users.
 SERVERS = tuple(f"{BROKER}-{k}.{BROKER}-headless" for k in range(3))
 NATS_USERS = "broker-users.conf"
-# A Docker network is a Linux bridge with 2 ** 10 - 1 usable ports, and each container takes one.
+# The maximum number of containers in a Compose project. Each container takes one port of the Docker network's
+# Linux bridge, which has 2 ** 10 - 1 usable ports.
 MOST_CONTAINERS = 1023
 
 
@@ -193,9 +194,9 @@ def mosquitto_conf(plan: DeploymentPlan) -> str:
     text += certificate
     if plan.guest is None:
         return text
-    # Agents and external (guest) clients use separate listeners, each with its own users. The guest listener
-    # does not force client ids to equal user names, because a guest may open many connections. An agent that
-    # could log in there could therefore take another agent's client id.
+    # Give external (guest) clients their own listener, on which agents cannot log in. That listener accepts
+    # any client id, because a guest may open many connections. An agent with access to it could take another
+    # agent's client id.
     text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
     text += f"allow_anonymous false\nacl_file {SECRETS}/guest-acl\n"
     if plan.guest == "password":

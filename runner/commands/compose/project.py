@@ -33,7 +33,8 @@ from vicinal.runner.record import directory
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# User and group id that owns the secrets when root generates a project, since containers never run as root.
+# If root generates a project, this user and group id owns the secrets instead, because the containers that
+# read them never run as root.
 NOT_ROOT = 10001
 _OURS = "Written by `vicinal compose`"
 _COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.
@@ -194,8 +195,8 @@ def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
 
 
 def lay_secrets(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
-    """Replace the whole ``secrets`` directory at once. With a mix of old and new password files, clients
-    could never connect to the broker.
+    """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
+    clients from connecting to the broker.
     """
     made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:

@@ -34,11 +34,12 @@ _BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO}}}"
 _RUNS_HERE = "${VICINAL_RUNS:-./runs}"
 # Containers run as the owner of the secrets, because Compose mounts them with owner and mode unchanged.
 USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
-# Status and control files on each container's tmpfs.
+# Files in a container's temporary file system. ALIVE and READY are read by health checks, and CUTS lists the
+# links that the user has cut.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# An agent container's memory limit is a base amount plus an amount per agent. Measured use is 43 MiB for one
-# agent, and 114 MiB for 500 with a TLS connection each. Each agent may also buffer 1 MiB of telemetry
-# (`vicinal.node.driver.telemetry.LIMIT`), since a read-only recorder cannot acknowledge it.
+# The memory limit of an agent container is _MEMORY plus _MEMORY_PER_AGENT for each agent. Measured use is 43
+# MiB for one agent, and 114 MiB for 500 agents with a TLS connection each. Each agent may also buffer 1 MiB
+# of telemetry (`vicinal.node.driver.telemetry.LIMIT`), which the read-only recorder cannot acknowledge.
 _MEMORY, _MEMORY_PER_AGENT = 128, 2  # MiB
 # The limit on open files, which broker connections and the agents' state files need. Some container engines
 # default to 1,024 and nearly all allow 4,096, so request more than 4,096 only when necessary.
@@ -100,7 +101,8 @@ def _process() -> dict[str, Any]:
 
 
 def _broker(plan: DeploymentPlan) -> dict[str, Any]:
-    # Exit code 5 (anonymous client refused) shows that the broker is running and its certificate is valid.
+    # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
+    # broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     return {
         "image": _BROKER_IMAGE,

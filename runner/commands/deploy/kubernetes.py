@@ -36,8 +36,9 @@ APPLY_LIMIT = 180_000
 # Environment variables from Job annotations: the pod's index, and how many pods with that index have failed.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"
-# Agents in a replacement pod must know that they restarted, or they would wait forever in round 0. A Job
-# counts failed pods only if it does not restart containers, so this script restarts a killed process itself.
+# This script runs a pod's agent process and restarts it after a kill. Kubernetes must not do the restart,
+# because a Job that restarts containers does not count failed pods. Agents in a replacement pod need that
+# count to learn that they restarted; otherwise they would wait forever in round 0.
 _AGAIN = f"""echo "$LOST" > {_LIVES}
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MOST_RESTARTS}`; do
@@ -130,7 +131,9 @@ def reader(image: str) -> Object:
 
 
 def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
-    """Return the Indexed Job of agent pods. Each pod mounts only the configuration for its index."""
+    """Return the Kubernetes Indexed Job that runs the agents' pods. Each pod mounts only its own agents'
+    configuration, selected by the pod's index.
+    """
     most = max(len(seat.agents) for seat in plan.seats)
     again = ["sh", "-c", _AGAIN, "sh"] if plan.restart else []
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
@@ -189,7 +192,8 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
 
 
 def _broker(image: str) -> list[Object]:
-    # Exit code 5 (anonymous client refused) shows that the broker is running and its certificate is valid.
+    # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
+    # broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     container = {
         "name": BROKER,
@@ -226,7 +230,8 @@ def _broker(image: str) -> list[Object]:
 
 def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
-    # The recorder waits long for progress (--patience), because cluster nodes may have to pull images first.
+    # Give the recorder a long stall timeout (--patience), because cluster nodes may have to pull images
+    # before the agents can start.
     command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY, "--patience", "900"]
     container = {
         "name": RECORDER,

@@ -8,7 +8,8 @@ from vicinal.runner.commands.compose.plan import BROKER, NATS_USERS, PORT, SERVE
 from vicinal.runner.commands.deploy.pods import BOUND, UNPRIVILEGED, Object, empty
 
 VALUES = "nats-values.yaml"
-# The chart's component label, and the port for routes between the servers.
+# The component label that the Helm chart gives the NATS pods, and the port on which the servers connect to
+# each other.
 COMPONENT, ROUTES = "nats", 6222
 
 

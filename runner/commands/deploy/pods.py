@@ -60,7 +60,9 @@ def pulled(image: str) -> Object:
 
 
 def mounts(volume: str, files: Sequence[str]) -> list[Object]:
-    """Return one mount per file, so that several volumes can share the secrets directory."""
+    """Return read-only mounts that put a volume's ``files`` into the container's secrets directory. Each file
+    is mounted separately, so that the directory can hold files from several volumes.
+    """
     return [
         {"name": volume, "mountPath": f"{SECRETS}/{name}", "subPath": _secret_key(name), "readOnly": True}
         for name in files

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 _OURS = "Written by `vicinal deploy`"
 FIRST = "kustomization.yaml"
 _PLAY = Path(__file__).with_name("play.sh")  # every deployment gets an identical copy of this script
-# Files that only some deployments have. Stale ones must be removed, since play.sh tests for their presence.
+# Files that only some deployments have. Regenerating a deployment must remove those it no longer needs,
+# because play.sh acts on their presence.
 _OPTIONAL = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats.VALUES)
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
@@ -135,7 +136,8 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
 
 
 def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
-    """Assign the files to Secrets, and return each Secret's file names by key.
+    """Distribute the deployment's secret files among Kubernetes Secrets. For each Secret, return a mapping
+    from its keys to file names.
 
     Each service gets its own Secret. The agents' configurations are spread over as many as necessary.
 

@@ -35,7 +35,7 @@ EXAMPLES = """examples:
 strategies (each mechanism supports a subset):
 """
 OVER = ("lockstep", "virtual", "broker")
-# The most deviation sizes that a ``--sizes`` range may have. A larger number is probably a typing error.
+# The maximum number of values in a ``--sizes`` range. A longer range is probably a typing error.
 MOST_SIZES = 200
 
 
@@ -221,7 +221,8 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
             raise UserError(f"--sizes {text}: expected {expected}") from None
     if kind.honest is not None:
         sizes.append(kind.honest)
-    # A ``--sizes`` range may miss the size that means honesty by a rounding error. Drop such near-duplicates.
+    # Drop deviation sizes that differ only by a rounding error from the size at which the strategy is honest.
+    # A ``--sizes`` range can produce such near-duplicates.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
     near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))
@@ -236,7 +237,9 @@ def _range(text: str) -> list[float]:
 
 
 def show(report: DeviationReport, out: Path, console: Console) -> None:
-    """Print the table of gains, the conclusions and the output directory."""
+    """Print the agents' payoff gains from deviating, the experiment's conclusions and its output
+    directory.
+    """
     from vicinal.runner.commands.deviate.experiment import shown_agents
     from vicinal.runner.show.table import titled
 

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff
     from vicinal.runner.commands.deviate.play import TrialResult
 
-# A gain from deviating at the equilibrium counts only if it exceeds this fraction of the magnitude of the
-# payoffs (see ``_payoff_scale``).
+# The tolerance for deciding that a deviation from the equilibrium is profitable. The gain must exceed this
+# fraction of the payoffs' magnitude (see ``_payoff_scale``).
 EXACT = 1e-9
 # Number of samples over which the payoff of a randomised strategy is averaged.
 DRAWS = 64
@@ -52,7 +52,7 @@ class DeviateOptions:
 
 @dataclass(frozen=True, slots=True)
 class DeviationPoint:
-    """The results for one deviation size.
+    """The agents' payoff gains for one size (strength) of deviation from honest behaviour.
 
     Attributes:
         size: the size of the deviation.
@@ -112,7 +112,9 @@ class DeviationReport:
 
     @property
     def held_peaks_at_honesty(self) -> bool:
-        """Whether no deviator gains at any size while the other agents' messages are fixed."""
+        """Whether honesty is at least as profitable as every tested deviation, when the other agents'
+        messages stay fixed.
+        """
         return self.best_held[0] <= EXACT * self.scale
 
     @property
@@ -123,7 +125,9 @@ class DeviationReport:
         return tuple(point for point in self.points if point.changes_report)
 
     def total(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
-        """Sum the gains of the deviators, or of all other agents. Return None if ``gains`` is empty."""
+        """Return the total payoff gain of the deviating agents, or of the honest agents if ``deviators`` is
+        false. Return None if ``gains`` is empty.
+        """
         if not gains:
             return None
         return math.fsum(g for i, g in gains.items() if (i in self.agents) == deviators)
@@ -145,7 +149,8 @@ def experiment(
     told: Callable[[str], None] = lambda text: None,
     known: tuple[TrialResult, Mapping[str, Payoff]] | None = None,
 ) -> DeviationReport:
-    """Run the scenario honestly, then once for every deviation size.
+    """Measure the gains from deviating. Run the scenario once with all agents honest, and then once for each
+    size (strength) of deviation.
 
     Args:
         stage: the scenario and the transport.

@@ -20,7 +20,8 @@ HELD: dict[str, Any] = {"color": "#0072B2", "linestyle": "-", "marker": "o"}
 LEARN: dict[str, Any] = {"color": "#D55E00", "linestyle": "--", "marker": "s"}
 NAIVE: dict[str, Any] = {"color": "#009E73", "linestyle": "-.", "marker": "^"}
 OTHERS: dict[str, Any] = {"color": "#444444", "linestyle": ":", "marker": "D"}
-# Use a logarithmic axis if magnitudes differ by more than this factor; a linear one would hide small gains.
+# Use a logarithmic y-axis if the plotted payoff changes differ in magnitude by more than this factor. A
+# linear axis would hide the small gains.
 WIDE = 30.0
 
 

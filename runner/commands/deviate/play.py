@@ -1,4 +1,6 @@
-"""Run one trial, with or without deviating agents, and evaluate it by the true utilities."""
+"""Run one trial of a deviation experiment, and compute the agents' payoffs from their true utility
+functions.
+"""
 
 from __future__ import annotations
 
@@ -96,8 +98,8 @@ class ExperimentSetup:
 
     @property
     def lies(self) -> DeviationModel:
-        """The mechanism's ``DeviationModel``, which defines how agents can deviate and their payoffs if they
-        do.
+        """The mechanism's ``DeviationModel``, which defines the possible deviations from honest behaviour and
+        the payoff of each.
         """
         found = self.loaded.family.deviations
         assert found is not None
@@ -135,8 +137,8 @@ class ExperimentSetup:
 
 
 def values_of(loaded: LoadedScenario) -> dict[str, Value]:
-    """Return each agent's true utility function, which takes an array of the amounts allocated to
-    the agent.
+    """Return each agent's true utility function, which maps the agent's allocation (an array) to its value
+    for that agent.
     """
     environment = loaded.environment
 

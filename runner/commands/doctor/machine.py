@@ -28,12 +28,14 @@ _WRITES = 20
 # A disk is slow if one sync takes more seconds than this, about the duration of a round in a small network.
 _SLOW_DISK = 0.02
 _ROOM = 100e6  # warn below this many free bytes; a run of 31 agents records a few kB per round
-# Warn if the clock's resolution is coarser than this many seconds. Agents' timeouts are tens of milliseconds.
+# Warn if the clock's resolution is coarser than this many seconds, because agents must measure timeouts of
+# only tens of milliseconds.
 _SLOW_CLOCK = 1e-3
 
 
 def descriptors(connections: int, processes: int) -> Diagnosis:
-    """Check the open-file limit. A run can raise its soft limit up to the hard limit.
+    """Check that the limit on open files suffices for a run, given that a run can raise its soft limit up to
+    the hard limit.
 
     Args:
         connections: the number of broker connections: one per agent, or one per process if shared.

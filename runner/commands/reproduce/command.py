@@ -35,8 +35,8 @@ _MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Rerun or load a publication's experiments, and compare the results with the published values. Return 1
-    if a value differs and the difference is not a known one, otherwise 0.
+    """Rerun or load a publication's experiments, and compare the results with the published values. Return 0
+    if they match apart from known discrepancies, otherwise 1.
 
     Raises:
         UserError: if the options are invalid or incompatible.

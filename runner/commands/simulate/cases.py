@@ -39,22 +39,24 @@ if TYPE_CHECKING:
 TOPOLOGY_WEIGHTS = {"tree-31": 4, "er-31": 4, "ring-100": 2, "small": 5, "small-directed": 5}
 STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 
-# Terms of the liveness bound, which limits a run's duration after the last fault. See docs/simulation.md.
+# The following constants determine how long a run may continue after its last fault before it counts as stuck
+# (the liveness bound). See docs/simulation.md.
 RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
 LINGER = 10.0  # longest time in seconds that a finished agent waits for its neighbours' goodbye messages
 # The number of message exchanges needed to recover from a fault: hello, retransmission, restart of the
 # computation (a new epoch) and goodbye.
 WAVES = 4
-# On a slow machine, heartbeats and replays may multiply the expected computing time by this factor.
+# A run on a slow machine may take this multiple of its expected computing time, to allow for heartbeats and
+# replays.
 BUSY = 4.0
-CALM = 3.0  # duration allowed for a restarted asynchronous run, relative to a fault-free one
+CALM = 3.0  # A restarted asynchronous run may take this many times as long as a fault-free run.
 # One in this many seeds uses asynchronous mode.
 FREE_ONE_IN = 6
 # One in this many seeds has agents that leave, die permanently or join late.
 MEMBERS_ONE_IN = 4
 MEMBERS_WEIGHTS = {"tree-31": 2, "er-31": 2, "small": 8}
-# The fraction of cases with leaving or joining agents that use a network mechanism. It applies only to cases
-# that run in synchronous rounds and whose agents wait for silent neighbours (on_down = "wait").
+# The probability of choosing a network mechanism for a case in which agents leave or join. It applies only if
+# the agents run in synchronous rounds and wait for silent neighbours (on_down = "wait").
 LINKED = 0.6
 # One in this many seeds simulates a slow machine. Half of those have no other faults.
 SLOW_ONE_IN = 5
@@ -194,9 +196,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     events = schedule(faults, agents, edges, seed)
     every, exits = rng.choice((1, 3, 16, 64, 1000)) if store != "disk" else 64, rng.random() < 0.5
     members = _may_part(chosen, events)
-    # Keep the processes of finished agents alive if the computation may have to restart. One cause is a late
-    # or falsely suspected agent. The other is state loss in an asynchronous run: the end of such a run is
-    # unpredictable, so the simulator cannot suppress state loss shortly before it.
+    # Keep the processes of finished agents alive if the computation may have to restart. That happens when an
+    # agent joins late, is wrongly presumed dead, or loses its state near the end of an asynchronous run. The
+    # simulator cannot avoid the last case, because it cannot predict when such a run ends.
     exits = exits and not (
         members
         or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
@@ -235,8 +237,11 @@ def turns(instance: SimulationInstance) -> int:
 
 
 def _on_some_machine(case: SimulationCase) -> SimulationCase:
-    """For one seed in ``SLOW_ONE_IN``, return the case with its agents on a simulated slow machine. For other
-    seeds, return the case unchanged. Do not pass an asynchronous case: its agents would overload the machine.
+    """Move the case's agents to a simulated slow machine for one seed in ``SLOW_ONE_IN``, and return the
+    case.
+
+    For other seeds the case is unchanged. Do not pass an asynchronous case, whose agents would overload the
+    machine.
     """
     rng = random.Random(f"machine {case.seed}")
     if rng.randrange(SLOW_ONE_IN):
@@ -246,7 +251,9 @@ def _on_some_machine(case: SimulationCase) -> SimulationCase:
 
 
 def _may_lose(drawn: SimulationInstance) -> bool:
-    """Return whether the instance can continue after losing an agent."""
+    """Return whether the agents of this problem instance can still finish if one of them is
+    permanently lost.
+    """
     return drawn.workload.may_lose(dict(next(iter(drawn.parts.values())).contract))
 
 
@@ -375,9 +382,12 @@ def _weighted(rng: random.Random, weights: dict[str, int]) -> str:
 
 
 def _faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> Faults:
-    """Generate random faults over about the expected duration of the run, so that every phase can be hit."""
+    """Generate random faults. They are spread over roughly the run's expected duration, so that they can hit
+    every phase of the protocol.
+    """
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
-    # A round lasts about as long as its slowest delivery, plus one or two retransmissions under loss.
+    # Estimate a round's duration as the longest message delay, plus one or two retransmissions if messages
+    # can be lost.
     reference = chosen.reference()
     expected = reference.seconds * (1.0 + loss) if chosen.free else reference.rounds * (0.02 + 0.3 * loss)
     end = round(expected * rng.uniform(0.3, 2.0), 3)

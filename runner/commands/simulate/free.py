@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.simulate.watch import Position
     from vicinal.runner.virtual.world import World
 
-# Tolerance for mass conservation in ratio consensus, which allows for rounding in the running sums.
+# The tolerance for checking that ratio consensus conserves the total of the agents' values (their mass). It
+# allows for rounding errors in the running sums.
 BALANCED = 1e-9
 
 
@@ -40,7 +41,8 @@ class FreeWatch(Watch):
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
-            # An agent that lost state cannot parse replies to messages that it no longer remembers sending.
+            # Allow messages to be dropped for an invalid body. An agent that lost its state cannot parse
+            # replies to messages that it no longer remembers sending.
             self.expected_drops = self.expected_drops | {"body"}
         self._parts, self._promises = case.instance.parts, case.instance.promises
         self._diameter = case.instance.reference().diameter
@@ -108,9 +110,10 @@ class FreeWatch(Watch):
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
-        # Find the rounds in which all agents must have been converged. Let h be `_hops` and e be `_extra`.
-        # The stopping rule's counters must reach h + e + 1, so the stop was announced in round k = stopped -
-        # (h + e). All agents must have been converged in rounds k - (h + e) to k - h.
+        # Check that all agents had converged in the `_extra + 1` rounds on which the decision to stop was
+        # based. With delay = `_hops + _extra`, the stopping rule's counters must reach delay + 1. Those
+        # rounds therefore begin `delay` rounds before the stop is announced, and the agents stop `delay`
+        # rounds after the announcement.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 class MembersWatch(Watch):
     """An invariant checker for simulated runs in which agents leave, die or join. It compares each agent's
-    result with a fault-free (lockstep) run of the agents that were connected to that agent.
+    result with a fault-free (lockstep) run of that agent's connected component.
 
     In rounds mode, an agent's result and stop round must match the lockstep run bit for bit in every epoch
     that it finishes, and the result must meet its guarantees. Asynchronous results depend on timing, so only

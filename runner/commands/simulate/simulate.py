@@ -29,7 +29,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-# Without message loss, retransmissions may be at most this fraction of all messages, plus one per link.
+# The limit on unnecessary retransmissions in a run that loses no messages, as a fraction of all messages. One
+# more retransmission per link is also allowed.
 COPIES = 0.02
 
 
@@ -89,7 +90,8 @@ def simulate(
     bound, ended, epochs = case.bound(), 0.0, 0
     stores = Stores(case.store, case.seed)
     collecting = gc.isenabled()
-    gc.disable()  # a run allocates millions of small objects but few reference cycles
+    # Pause garbage collection for speed: a run allocates millions of small objects but few reference cycles.
+    gc.disable()
     try:
         if reference.results:  # if the fault-free run failed, there is nothing to compare with
             world = _world(case, watch, stores, make_agent)
@@ -177,8 +179,8 @@ def _few_copies(world: World, watch: Watch) -> None:
 
 
 def _before_the_end(world: World, reference: Reference) -> bool:
-    """Return whether enough rounds remain for an agent that loses its state now to restart the computation
-    before any agent finishes.
+    """Return whether it is still early enough in the run to erase an agent's state. Enough rounds must remain
+    for the computation to restart before any agent finishes.
     """
     newest = max((a.epoch for a in world.agents.values()), default=0)
     front = max((a.round for a in world.agents.values() if a.epoch == newest), default=0)

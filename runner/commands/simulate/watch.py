@@ -48,8 +48,8 @@ class Watch(abc.ABC):
         finished_at: the time at which the first agent had a result, or None until then.
     """
 
-    # The reasons for which an agent may drop a message when all agents are honest but faults occur. Dropping
-    # a message for any other reason is a bug.
+    # The legitimate reasons for an agent to drop a message in a run with faults and only honest agents. A
+    # drop for any other reason is a bug.
     expected_drops: frozenset[str]
 
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
@@ -201,5 +201,8 @@ class RoundsWatch(Watch):
 
 
 def same_bits(value: Any) -> str:
-    """Return a string for bitwise comparison: a float's ``repr`` is exact and distinguishes -0.0."""
+    """Convert a value to a string, so that comparing such strings compares floats bit for bit.
+
+    This works because a float's ``repr`` is exact and distinguishes -0.0 from 0.0.
+    """
     return repr(value)

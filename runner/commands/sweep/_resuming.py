@@ -66,8 +66,11 @@ def default_directory(
 
 
 def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
-    """Return the settings that must match for the sweep in ``directory`` to resume (see ``identity``). If the
-    stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the current one.
+    """Return the current sweep's identifying settings (see ``identity``), for comparison with those stored in
+    ``directory``.
+
+    If the stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the
+    current one, so that the sweep can resume.
     """
     current = identity(plan, loaded)
     if (directory / MANIFEST).is_file():
@@ -92,8 +95,8 @@ def _same_scenario(
 
 
 def _reproduces_hashes(path: Path, plan: SweepPlan) -> bool:
-    """Return whether the current scenario file reproduces the scenario hash of every finished run listed in
-    ``path``. Return False if no such run is listed.
+    """Return whether the finished runs listed in ``path`` were all made with the current scenario, judging by
+    their stored scenario hashes. Return False if no finished run is listed.
     """
     if not path.is_file():
         return False

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 Row = dict[str, Any]
 
-# The metrics and their descriptions. Each is a result column, null for runs to which it does not apply.
+# The metrics that a sweep records for each run, with their descriptions. A metric is null in the result table
+# if it does not apply to the run.
 METRICS = {
     "rounds": "all rounds, including discovery and agreement",
     "play_rounds": "rounds of the mechanism itself, as in the result of a run",
@@ -69,8 +70,10 @@ class SweepPlan:
 
     @property
     def settings(self) -> tuple[str, ...]:
-        """The scenario overrides for every run. When a stored sweep resumes, they begin with ``defaults=N``,
-        which selects the version of the default settings that the sweep was started with.
+        """The ``key=value`` strings that override scenario settings in every run of the sweep.
+
+        For a resumed sweep, the first is ``defaults=<version>``, which selects the default settings that the
+        sweep was started with.
         """
         return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
 
@@ -105,7 +108,8 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
 
 
 def _play(plan: SweepPlan, loaded: Any, stopped: Callable[[], bool]) -> Result:
-    # Every message contains the run id. Match the id length of `vicinal run` to get the same byte counts.
+    # Make the run id as long as the ids of `vicinal run`. Every message contains the id, so its length
+    # affects the byte counts.
     spec, run = loaded.spec, f"{loaded.spec.name[:32]}-00000000-000000-0000"
     roll = MembershipLog()
     parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
@@ -159,8 +163,8 @@ def _measured(result: Result) -> Row:
 
 
 def _off(result: Result) -> float | None:
-    """Return how far the first entry of ``result.quantities`` is from its expected value, or None if the
-    result lists no quantities.
+    """Return the distance of the run's first displayed quantity, such as the allocation, from its expected
+    value. Return None if the result has no quantities.
     """
     return next((quantity.off for quantity in result.quantities), None)
 

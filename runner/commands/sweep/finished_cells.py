@@ -39,7 +39,9 @@ _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmi
 
 
 def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
-    """Return the settings that must match for a sweep to resume. The grid and the seeds may change."""
+    """Return the settings that identify a sweep. A stored sweep resumes only if they are unchanged. They
+    exclude the parameter grid and the seeds, which may change.
+    """
     modules = loaded._bundle.digests
     content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
     content.pop("title", None)

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# A request for more runs than this is probably a typing error.
+# The maximum number of runs in a sweep. A larger request is probably a typing error.
 MOST_CELLS = 1_000_000
 # A parameter value is rejected once it has proved invalid in this many combinations with other parameters.
 TRIES = 64
@@ -181,7 +181,8 @@ def seeds_matter(source: Source, overrides: Sequence[str], grid: Grid, seeds: Se
         drawn = []
         for loaded in found:
             if isinstance(loaded, str) or loaded.spec.faults is not None:
-                # Faults always depend on the seed. An invalid scenario is reported later, when it is run.
+                # Assume that the seed matters if the scenario has faults, which always depend on the seed.
+                # Assume the same for an invalid scenario, whose error is reported when it runs.
                 return True
             drawn.append({**loaded.resolved(), "seed": None})
         if drawn[0] != drawn[-1]:

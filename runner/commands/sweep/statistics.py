@@ -76,9 +76,11 @@ def _resampled(x: Vector) -> Vector:
 
 
 def student(freedom: int, level: float = LEVEL) -> float:
-    """Return t such that P(|T| <= t) = level, for Student's T with ``freedom`` degrees of freedom.
+    """Return the two-sided critical value of Student's t distribution for the confidence level ``level`` and
+    ``freedom`` degrees of freedom.
 
-    With t = sqrt(freedom) tan a the density is cos(a)^(freedom-1), up to a factor; its integral is bisected.
+    Substituting t = sqrt(freedom) tan(angle) makes the density proportional to cos(angle)^(freedom-1). The
+    critical angle is found by bisection on the integral of that density.
     """
     # Integrate only up to the angle 10 / sqrt(freedom). The probability beyond it is below double precision.
     top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
@@ -97,7 +99,9 @@ _NODES, _WEIGHTS = np.polynomial.legendre.leggauss(64)
 
 
 def _integral(freedom: int, end: float) -> float:
-    """Integrate cos(a)^(freedom-1) from 0 to ``end``."""
+    """Integrate cos(angle)^(freedom-1) over the angles from 0 to ``end``. The integrand is Student's t
+    density, unnormalised, after the change of variable described in ``student``.
+    """
     angles = 0.5 * end * (_NODES + 1.0)
     return float(0.5 * end * (_WEIGHTS * np.cos(angles) ** (freedom - 1)).sum())
 

@@ -210,7 +210,7 @@ def _errand(run: str) -> Iterator[Callable[[], bool]]:
 
 
 def _first(stores: Path) -> bool:
-    """Return True if Dask is executing the current task for the first time, and False for a rerun.
+    """Return True on the first execution of the current Dask task, and False if Dask is running it again.
 
     Dask silently reruns a task if a worker restarts at the same address. The agents must then start as a new
     incarnation.

@@ -215,8 +215,8 @@ def _message(
         stores={},
         sync=loaded.spec.recovery.durable == "round",
         import_path=[],
-        # Keep retrying the broker. Its reachability is tested first, so a failed connection only means that a
-        # machine is busy.
+        # Let agents retry a failed connection to the broker. The worker has already checked that the broker
+        # is reachable, so a failure only means that a machine is busy.
         patient=True,
     )
     party = {"party": parties[host].start} if parties is not None else {}

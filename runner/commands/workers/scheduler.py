@@ -44,7 +44,7 @@ class Scheduler:
             import distributed
         except ImportError:
             raise UserError("--workers needs the package distributed: pip install 'vicinal[dask]'") from None
-        # Silence Dask's logging. This class reports each failure in one line.
+        # Silence Dask's logging, because this class reports each failure itself, in one line.
         for name in ("distributed", "distributed.client"):
             logging.getLogger(name).setLevel(logging.CRITICAL)
         self._distributed: Any = distributed
@@ -57,7 +57,8 @@ class Scheduler:
             self._address, asynchronous=True, set_as_default=False, timeout=ANSWER, name="vicinal"
         )
         try:
-            # Hide Dask's warnings about version mismatches. check() compares the versions of vicinal.
+            # Hide Dask's warnings about version mismatches, because check() compares vicinal's versions
+            # instead.
             with warnings.catch_warnings(action="ignore"):
                 async with asyncio.timeout(2 * ANSWER):  # a service other than Dask may never reply
                     await client
