@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from vicinal.broker.cluster import Member
 
-# The broker's payload limit. It exceeds the codec's limit, so that the receiver counts an oversized message
-# and the sender keeps its connection.
+# The broker's payload limit. It is higher than the agents' own message size limit, so a message between the
+# two limits is counted by its receiver instead of making the broker disconnect its sender.
 PAYLOAD_LIMIT = 4 * 1024 * 1024
 # Seconds that a client may take between connecting and sending its first packet.
 AUTH_TIMEOUT = 60
@@ -116,8 +116,10 @@ def host_grant(run: str, name: str, seats: Iterable[GraphPosition]) -> Grant:
 
 
 def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str]) -> Grant:
-    """Return the broker permissions for a group of agents that run in one process and communicate as a single
-    agent. The group gets that agent's permissions, but publishes telemetry under each member's id.
+    """Return the broker permissions for a group of agents that communicate as a single network node.
+
+    The group gets the permissions of one agent in that node's position, but publishes telemetry under each
+    member's id.
     """
     own = agent_grant(run, seat.agent, seat.hears, seat.heard_by)
     measured = topics.telemetry(run, seat.agent)
@@ -172,7 +174,8 @@ def nats_subjects(topic: str) -> list[str]:
     """Translate one of vicinal's MQTT topic filters into NATS subjects."""
     # Dots need no escaping because topics.LEVEL does not allow them.
     subject = topic.replace("/", ".").replace("+", "*").replace("#", ">")
-    # In MQTT the filter a/# also matches the topic a, and the server requires permission for both.
+    # In MQTT the filter a/# also matches the topic a. The server requires permission for both, so return both
+    # subjects.
     return [subject, subject[:-2]] if subject.endswith(".>") else [subject]
 
 

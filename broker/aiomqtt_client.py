@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
-# Bytes charged per queued message in addition to its content, so that empty messages are bounded too.
+# Bytes added to each message's size when measuring the send queue, so that the queue's limit also applies to
+# empty messages.
 OVERHEAD = 100
 # Seconds to wait for pending messages, and then for DISCONNECT, if the peer does not read.
 CLOSE_TIMEOUT = 5.0
@@ -218,7 +219,8 @@ class _Client(aiomqtt.Client):
                 try:
                     on_message(item.topic.value, bytes(item.payload))
                 except Exception as error:
-                    # Raising would make paho reread this packet forever. The watcher task reports the error.
+                    # Do not raise here, or the paho library would reread this packet forever. The task that
+                    # watches the connection reports the error.
                     client.failure = error
                     client.shut()
 

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 # The maximum number of replicas of retained messages. It is set explicitly because NATS would choose it when
 # the first client connects, possibly before all servers are up.
 _MOST_REPLICAS = 3
-# The JetStream request timeout in seconds (default 5). Requests are lost during leader elections, at start-up
-# or after a crash, and a connecting client waits this long before it can retry.
+# The timeout in seconds for requests to JetStream, the storage layer of NATS (default 5). A request that is
+# lost during a leader election, at start-up or after a crash, delays a connecting client by this long.
 ASK_AGAIN = 1
 # The log text that shows that the cluster has elected a leader.
 LED = "metadata leader"

@@ -151,7 +151,8 @@ class Prefix:
     __slots__ = ("head",)
 
     def __init__(self, run: str, src: str, incarnation: int, since: int = 0) -> None:
-        # 0x99 starts a MessagePack array of nine values: these four and five from `encode`.
+        # A message is a MessagePack array of nine values (first byte 0x99). Four are packed here, and
+        # `encode` appends the other five.
         self.head = b"\x99" + pack(run) + pack(src) + pack(incarnation) + pack(since)
 
 
@@ -182,8 +183,10 @@ def decode(payload: bytes) -> Message:
 
 
 def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
-    """Decode a payload that holds a single message or a retransmission. Return the messages, oldest first,
-    and whether the sender asks the receiver to resend its own message for the current round.
+    """Decode a payload that holds a single message or a retransmission.
+
+    Return the messages, oldest first, and a flag. The flag is true if the sender requests the receiver's
+    message for the current round.
 
     Raises:
         Malformed: for any invalid payload. No other exception is raised.

@@ -1,5 +1,6 @@
-"""A guard process that stops a broker server when the process that launched the guard (the owner) dies. It
-uses only the standard library, so that it starts in 15 ms.
+"""A guard process that stops a broker server when the process that launched the guard (the owner) dies.
+
+The guard uses only the standard library, so that it starts in 15 ms.
 
     python -I -S guard.py DIRECTORY COMMAND...
 
@@ -24,8 +25,8 @@ import time
 
 # Seconds between SIGTERM and SIGKILL when stopping the server.
 GRACE = 3.0
-# The log is rotated at this size in bytes, keeping one old file. It may be stored in memory, and every denied
-# publish adds a line.
+# The size in bytes at which the server's log is rotated, keeping one old file. The limit is needed because
+# the log may be stored in memory and grows with every denied publish.
 LOG_LIMIT = 4_000_000
 # The prefixes of the log lines in which nats-server reports that it cannot write to disk. They follow the
 # process id and time. Clients cannot forge them: lines that quote a client start with the client's address.
@@ -55,7 +56,7 @@ class ServerLog:
         os.set_blocking(self.source, False)
 
     def take(self) -> bool:
-        """Process one chunk of output, and return whether there was any.
+        """Process one chunk of the server's output, and return whether any output was available.
 
         Reading only one chunk keeps a noisy server from blocking the guard's other work.
         """
@@ -123,8 +124,9 @@ def main(directory: str, command: list[str]) -> None:
 
 
 def _wait_for_turns() -> None:
-    """Select the SCHED_BATCH scheduling policy on Linux. The server inherits the policy, and then does not
-    preempt the agents' processes when it wakes up.
+    """Keep the broker server from preempting the agents' processes when it wakes up.
+
+    This selects Linux's SCHED_BATCH scheduling policy, which the server inherits.
 
     The server keeps its CPU share and handles more messages per time slice. 31 processes on 2 cores then run
     a sixth more rounds, or an eighth more beside four busy loops. The policy does not help the agents' own

@@ -153,8 +153,8 @@ def _kill(pid: int) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-# The write ends of the guard processes' input pipes. A forked child must close them, or the broker would
-# survive this process. They are closed automatically on exec.
+# The pipes whose closing tells each guard process to stop its broker. A forked child must close its copies,
+# or the broker would outlive this process. Exec closes them automatically.
 _lifelines: set[int] = set()
 
 

@@ -13,10 +13,12 @@ from pathlib import Path
 
 from vicinal.broker.transport import BrokerError
 
-# An in-memory file system on Linux, limited to half of the RAM. macOS has no equivalent.
+# The preferred folder for the broker's files: Linux's in-memory file system, which is limited to half of the
+# RAM. macOS has no equivalent.
 MEMORY = Path("/dev/shm")
-# The required free space in bytes. Retained messages of 1,023 agents take 0.4 MB. nats-server removes old
-# ones a few MB at a time, and peaked at 4.6 MB (docs/checks/broker_store.py). Its log takes up to 8 MB.
+# The free space, in bytes, that a folder needs to hold the broker's files. The log takes up to 8 MB. The
+# retained messages of 1,023 agents take 0.4 MB, but their files peaked at 4.6 MB because nats-server removes
+# old messages only a few MB at a time (docs/checks/broker_store.py).
 ROOM = 16_000_000
 
 

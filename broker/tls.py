@@ -31,7 +31,8 @@ _ALERTS = {
 }
 # The OpenSSL X509_V_ERR_* codes for an unknown certificate authority.
 _UNTRUSTED = {2, 18, 19, 20, 21}
-# A hint for connections that close before any reply. The TLS alert with the reason is often lost.
+# The hint shown when the broker closes a connection without replying. It is needed because the TLS alert that
+# gives the real reason is often lost.
 HANGS_UP = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
     "and key) and received none"
@@ -59,8 +60,8 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
     except ssl.SSLError:
         raise BadCertificate(f"ca = {ca}: holds no certificate; expected PEM") from None
     if ca is not None:
-        # Python 3.13's strict mode requires extensions that `openssl req -x509` omits. They protect against
-        # third-party authorities, and the user has chosen this authority explicitly.
+        # Turn off Python 3.13's strict mode, which requires certificate extensions that `openssl req -x509`
+        # omits. Those extensions protect against third-party authorities, but the user has chosen this one.
         made.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert is not None:
         try:
@@ -129,7 +130,8 @@ def _validity(pem: str) -> tuple[datetime.datetime, datetime.datetime]:
     begin, end = _CERTIFICATE
     der = ssl.PEM_cert_to_DER_cert(begin + pem.partition(begin)[2].partition(end)[0] + end)
     inside = _parts(_parts(der)[0][1])[0][1]
-    # The validity is the third SEQUENCE, after algorithm and issuer. Version and serial have other types.
+    # A certificate's validity period is its third DER field of type SEQUENCE, after the algorithm and the
+    # issuer. The version and the serial number have other types.
     times = _parts([value for tag, value in _parts(inside) if tag == _SEQUENCE][2])
     first, last = (_time(tag, value.decode("ascii")) for tag, value in times)
     return first, last

@@ -21,8 +21,8 @@ WRITE_LIMIT = 8 * 1024 * 1024
 # The maximum size of an incoming packet; a larger one closes the connection. The embedded broker limits
 # payloads to half this size.
 PACKET_LIMIT = 8 * 1024 * 1024
-# The maximum messages dispatched per connection and event loop iteration, which takes a few milliseconds. A
-# flood on one connection then cannot starve timers, the control socket or other connections.
+# The maximum number of messages that one connection dispatches per event loop iteration (a few milliseconds
+# of work). It keeps a flooded connection from starving timers, the control socket and other connections.
 TURN = 256
 
 

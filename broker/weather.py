@@ -13,9 +13,9 @@ from vicinal.broker.packets import Client
 # The range of extra delay for a reordered packet, in seconds. It spans several rounds.
 REORDER = (0.001, 0.02)
 
-# A delivery model: (random generator, client, whether the packet goes to the broker, topic) -> the delay of
-# each delivered copy in seconds. An empty result is a loss, and two values are a duplicate. Each client and
-# direction has its own generator.
+# A function that decides how the proxy delivers a packet. It takes a random generator (one per client and
+# direction), the client, whether the packet goes to the broker, and the topic. It returns the delay of each
+# delivered copy in seconds: no value for a loss, and two values for a duplicate.
 Fate = Callable[[random.Random, Client, bool, str], Sequence[float]]
 AT_ONCE = (0.0,)
 

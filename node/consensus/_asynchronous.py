@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 Setup = tuple[int, int, Any]  # the number of agents, the diameter and the range of the inputs
-# The longest vector that can be averaged asynchronously. One message must hold the value ranges of two
-# rounds, a flow, an average and, at the end, the result.
+# The maximum length of a vector that can be averaged asynchronously. Several arrays of this length must fit
+# in one message: the estimates' ranges in two rounds, a link's flow, an average and the result.
 MOST_NUMBERS = 16_000
 
 
@@ -68,9 +68,10 @@ class AsynchronousAverage:
             mixer.receive({j: body for j, body in heard.direct.items() if mixer.accepts(body)})
 
     def _stop(self, setup: Setup, resume: Any) -> Protocol:
-        """Run the stopping rule. In each window of several rounds, flood the minimum and maximum of all
-        estimates sampled during the previous window. Sampling a whole window accounts for values still in
-        transit.
+        """Decide when asynchronous averaging stops, based on how far apart the agents' estimates are.
+
+        In each window of several rounds, the agents flood the minimum and maximum of all estimates sampled
+        during the previous window. Sampling a whole window accounts for values still in transit.
         """
         length = max(4, setup[1])
         step, bounds, samples, state = resume or (0, None, None, None)

@@ -26,11 +26,12 @@ Position = tuple[float, ...]
 # The length of the first observation interval, in rounds. It is longer on graphs of large diameter.
 FIRST_INTERVAL = 256
 SAMPLES = 16  # how often an agent samples its iterate in each observation interval
-# The distance that iterates travel in an interval must shrink by this factor to count as progress.
+# An observation interval counts as progress if the distance that the agents' iterates travel has shrunk by
+# this factor.
 SHRINKAGE = 0.7
 PATIENCE = 2  # consecutive intervals without progress that make a stall
-# Bounds on the net displacement and the total distance by which rounding alone can move an iterate. Both are
-# per round and relative to the iterate's magnitude.
+# Thresholds for deciding that an agent's iterate moves only because of rounding. One bounds its net
+# displacement and one the distance travelled, both per round and relative to the iterate's magnitude.
 ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
 SUMMARY = many(AMOUNT, 3, 3)
 
@@ -55,9 +56,10 @@ class Trace(NamedTuple):
         return Trace(self.start or position, position, path, max(self.size, *map(abs, position)))
 
     def summarise(self) -> tuple[float, ...]:
-        """Return the distance that the iterate travelled, its net displacement and its largest magnitude. The
-        displacement is given as 0 if it is less than half the distance, since the movement was then not
-        steady.
+        """Return the distance that the iterate travelled, its net displacement and its largest magnitude.
+
+        A displacement of less than half the distance is reported as 0, because the iterate did not move in a
+        steady direction.
         """
         displacement = math.dist(self.start, self.last)
         drift = displacement if 2.0 * displacement >= self.path else 0.0
@@ -111,8 +113,9 @@ class Progress:
 
     @property
     def deciding(self) -> bool:
-        """Whether the last interval's movement statistics reach all agents in this round, so that they can
-        decide whether it showed progress.
+        """Whether the agents decide in this round if the last observation interval showed progress.
+
+        This is the round in which that interval's statistics have reached all agents.
         """
         return self._round + 1 == self._start + self._hops
 
@@ -136,7 +139,8 @@ class Progress:
             self._failures = 0
             return
         if not self.faltered and not rounding:
-            # Forget the shortest path so far, since the caller may now switch to another iteration method.
+            # Reset the baseline for measuring progress (the shortest distance travelled in an interval),
+            # since the caller may now switch to another iteration method.
             self._shortest = sys.float_info.max
         self.faltered = True
         self._failures += 1

@@ -1,4 +1,4 @@
-"""Scale the stopping tolerance of averaging to the range of all agents' inputs, as is the default.
+"""Make the stopping tolerance of averaging relative to the range of all agents' inputs. This is the default.
 
 Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
 Rounding errors then scale with the range too, even for inputs such as timestamps.
@@ -33,8 +33,10 @@ def agree_on_bounds(part: AgentConfig, diameter: int) -> Generator[Say, Heard, B
 
 
 def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
-    """Return the agent's configuration with the midpoint of ``bounds`` subtracted from its input, and its
-    relative tolerance converted to an absolute one. Empty ``bounds`` leave the configuration unchanged.
+    """Adapt an agent's configuration to ``bounds``, the range of all agents' inputs.
+
+    The result has the midpoint of the range subtracted from the input, and the relative tolerance converted
+    to an absolute one. Empty ``bounds`` leave the configuration unchanged.
     """
     if not bounds:
         return part

@@ -38,8 +38,8 @@ class AverageResult:
     stalled: str | None = None
 
 
-# Doubles overflow at 2^1024. With inputs up to LARGEST_INPUT, honest messages always stay below PLAUSIBLE.
-# Larger values are rejected, because adding them could overflow.
+# Limits that keep averaging from overflowing, which doubles do at 2^1024. Inputs above LARGEST_INPUT and
+# received values above PLAUSIBLE are rejected. Honest messages always stay below PLAUSIBLE.
 LARGEST_INPUT = 2.0**960
 PLAUSIBLE = 2.0**1000
 

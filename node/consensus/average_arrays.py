@@ -25,8 +25,10 @@ if TYPE_CHECKING:
 
 
 class Averages(abc.ABC):
-    """The averaging state of a group of n agents, held in arrays. In each round, ``prepare`` computes the
-    outgoing messages, ``word`` returns them, and ``hear`` processes the incoming ones.
+    """The averaging state of a group of n agents, held in arrays.
+
+    In each round, ``prepare`` computes the outgoing messages, ``word`` returns them, and ``hear`` processes
+    the incoming ones.
 
     Args:
         edges: the members' incoming edges. The graph must be undirected, without isolated agents.
@@ -81,15 +83,18 @@ class Averages(abc.ABC):
 
 
 class Ratios(Averages):
-    """Vectorised ratio consensus. All of an agent's links start in the same round and so carry equal running
-    sums, which are therefore stored once per agent.
+    """Ratio consensus, vectorised over a group of agents.
+
+    The running sums of sent shares are stored per agent instead of per link. They are equal on all of an
+    agent's links, because those links start in the same round.
     """
 
     kind = "ratio"
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         super().__init__(edges, x)
-        self._mass = np.stack([x, np.ones(len(x))])  # the numerator y and the denominator z
+        # the numerator and the denominator of each agent's estimate
+        self._mass = np.stack([x, np.ones(len(x))])
         self._offered, self._read = np.zeros((2, len(x))), np.zeros((2, len(edges.owner)))
         self._stands = np.ones(len(x), dtype=bool)
 

@@ -1,5 +1,7 @@
-"""Search a large graph for two disjoint closed sets of agents, which prove that it is not r-robust. The
-search uses heuristics, or branch and bound.
+"""Search a large graph for proof that it is not r-robust, and so is unsafe for averaging with Byzantine
+agents.
+
+The proof is a pair of disjoint closed sets of agents, found by heuristics or by branch and bound.
 
 A set is *closed* if none of its members has ``r`` in-neighbours outside it. Sets are bitmasks in which bit k
 stands for agent k.
@@ -16,7 +18,8 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# The work limit of the search: the number of branches times the number of agents. It takes a few seconds.
+# The work after which the search gives up, counted as branches explored times agents. Reaching this limit
+# takes a few seconds.
 EFFORT = 400_000
 # The number of Laplacian eigenvectors that are used to propose cuts.
 VECTORS = 8
@@ -133,9 +136,11 @@ class _Search:
         return None, True
 
     def _grown(self, inside: int, barred: int) -> tuple[int, int, int] | None:
-        """Add to ``inside`` every agent that it needs to become a closed set without the ``barred`` agents.
-        Return the grown set, the barred agents and the next agent to branch on, which is -1 if the set is
-        closed.
+        """Grow the set ``inside`` by the agents that it must include in order to become closed. A set is
+        closed if each member has fewer than ``r`` in-neighbours outside it.
+
+        The ``barred`` agents may not join. Return the grown set, the barred agents and the next agent to
+        branch on, which is -1 if the set is closed.
 
         The result is None if no sufficiently small closed set contains ``inside``.
         """

@@ -105,6 +105,7 @@ class Counters:
 
 class Windows:
     """The vectorised ``windows`` stopping rule, which periodically floods the largest and smallest estimate.
+
     An agent without an estimate contributes (inf, -inf), which prevents stopping in that period.
     """
 

@@ -16,8 +16,8 @@ Snapshot = tuple[
     float, float, float | None, float | bool, float, int, tuple[tuple[str, float, float, float, float], ...]
 ]
 
-# The denominator z must exceed this for the ratio y / z to be a valid estimate of the mean. After a restart,
-# z can be zero or negative for a while.
+# An agent's estimate of the mean is a ratio, and is valid only if its denominator exceeds this threshold.
+# After a restart, the denominator can be zero or negative for a while.
 LEAST = 1e-6
 
 
@@ -30,8 +30,10 @@ def ratio(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Compute the mean as the ratio y / z, where y starts as the agent's input and z as its weight. In every
-    round the agent shares both with its neighbours, sending the running sums of all shares so far.
+    """Compute the mean of all agents' inputs by ratio consensus.
+
+    An agent's estimate is y / z, where y starts as its input and z as its weight. In every round it gives a
+    share of both to each neighbour.
 
     An agent sends the running sums (S, T) of all shares offered on a link. The receiver adds their difference
     from the sums (RS, RT) that it received before. The latest message thus supersedes all earlier ones, which
@@ -73,8 +75,8 @@ def ratio(
         y, z, estimate, report, residual, rounds, ledger = resume
         links = {j: list(amounts) for j, *amounts in ledger}
     while True:
-        # Take the snapshot before splitting y and z among the neighbours. A restored agent repeats the split
-        # and gets identical doubles.
+        # Take the snapshot before sharing the numerator and denominator with the neighbours. A restored agent
+        # then recomputes exactly the same shares.
         snapshot = (y, z, estimate, report, residual, rounds, tuple((j, *sums) for j, sums in links.items()))
         a, b = y / (1 + len(links)), z / (1 + len(links))
         for sums in links.values():

@@ -20,7 +20,8 @@ Cut = tuple[tuple[str, ...], tuple[str, ...]]
 
 # Up to this many agents, all subsets are tested. The 2^18 subsets take well under a second.
 EXACT_UP_TO = 18
-# The limit of a first short search, which settles most graphs that are sparse or clearly robust.
+# The work limit of a first, short search. That search decides robustness for most graphs that are sparse or
+# clearly robust.
 A_LITTLE = 20_000
 
 
@@ -56,8 +57,8 @@ def _cut(near: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
     n = len(near)
     if n <= EXACT_UP_TO:
         return _exact(near, r), True
-    # The smaller of two disjoint sets has at most n/2 members, so each member has at least degree - n/2 + 1
-    # in-neighbours outside it.
+    # A graph whose degrees are all this high is robust, so skip the search. The smaller of two disjoint sets
+    # has at most half of the n agents, so each member has at least degree - n/2 + 1 in-neighbours outside it.
     if min(own.bit_count() for own in near) >= n // 2 + r - 1:
         return None, True
     found, proven = search(near, r, A_LITTLE)

@@ -255,8 +255,8 @@ def average(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Proto
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
     limit, facts = stopping.get("max_rounds"), facts_of(agents, diameter)
-    # The counters rule compares only neighbours. Differences add up along a path, so divide the tolerance by
-    # the diameter to bound the spread over all agents.
+    # The ``counters`` stopping rule compares only neighbours' estimates, whose differences add up along a
+    # path. Divide the tolerance by the diameter so that it holds between any two agents.
     local = float(stopping["tolerance"]) / max(1, diameter) if rule_of(part) == "counters" else None
     match rules["primitive"]:
         case "ratio":
@@ -312,7 +312,8 @@ def agreed(
 def _trimmed(part: AgentConfig, x: float, diameter: int, facts: dict[str, float]) -> Protocol:
     limit = part.contract.get("stopping", {}).get("max_rounds")
     if limit is None:
-        # A Byzantine agent could delay or trigger any stopping rule that relies on agents' reports.
+        # Require a fixed number of rounds, because a Byzantine agent could delay or trigger any stopping rule
+        # that relies on the agents' messages.
         raise ValueError("trimmed averaging stops after stopping.max_rounds, which is missing")
     liars = int(part.contract["f"])
     yield from degree_condition(part.agent, part.hears, liars, diameter)

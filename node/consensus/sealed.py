@@ -160,7 +160,7 @@ def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
 
 
 def _text(agent: AgentId, context: str, value: Any) -> bytes:
-    # repr distinguishes 1, 1.0 and True, and represents every float exactly.
+    # Hash the repr, because it distinguishes 1, 1.0 and True, and represents every float exactly.
     return repr((context, agent, value)).encode()
 
 

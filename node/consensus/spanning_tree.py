@@ -1,4 +1,6 @@
-"""Convergecast of exact sums, maxima and top values over a spanning tree that the agents elect."""
+"""Compute exact sums, maxima and lists of the largest values over all agents, by passing them up a spanning
+tree that the agents elect (convergecast).
+"""
 
 from __future__ import annotations
 
@@ -26,14 +28,15 @@ Snapshot = tuple[int, str, int, str, Account | None, Children, Down | None]
 
 # The largest allowed input. Doubles of this magnitude can be added 65,536 times without overflow.
 LARGEST = 2.0**1000
-# A sum of doubles needs no more than 2100 bits, or 40 doubles that do not overlap.
+# The maximum number of doubles that may represent one exact sum in a message. Any sum of doubles fits in 2100
+# bits, or 40 non-overlapping doubles.
 _MOST = 48
 _LONG = 2**62
 
 
 @dataclass(frozen=True, slots=True)
 class SubtreeSummary:
-    """The sums, top values and count of all agents on the far side of one edge of the spanning tree.
+    """The sums, largest values and count of all agents on the far side of one edge of the spanning tree.
 
     Attributes:
         total: their correctly rounded sums.
@@ -111,7 +114,8 @@ def convergecast(
     most: int = 1,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, ConvergecastResult]:
-    """Aggregate sums, maxima and top values over a tree rooted at the smallest id.
+    """Compute sums, maxima and lists of the largest values over all agents, using a spanning tree whose root
+    is the agent with the smallest id.
 
     Election and aggregation happen together. Each agent broadcasts (root, hops, parent, subtree aggregate,
     root's broadcast). Its parent is the neighbour with the smallest root, then the fewest hops, then the

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 
-# This limit stops a neighbour from filling the memory with invented ids. A real network of this size would
-# need as many processes, or tens of gigabytes in a single one.
+# The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
+# invented ids. A real network of this size would need as many processes, or tens of gigabytes in one.
 MOST_AGENTS = 1 << 20
 _NEWS = row(IDS, integer(0, 2**64))  # newly seen ids, and the largest known eccentricity
 

@@ -292,10 +292,11 @@ class Agent:
         self.announcer.tell()
 
     def rise(self, above: int) -> None:
-        """Raise this agent's incarnation number, which orders its restarts, beyond ``above``. Neighbours
-        accept only the process with the highest number.
+        """Raise this process's incarnation (restart) number to more than ``above``. If several processes
+        claim to run the same agent, neighbours accept only the one with the highest number.
         """
-        # If `above` is already the largest allowed number, both processes use it and neighbours accept both.
+        # Cap the incarnation number at its maximum. If another process of this agent already has that number,
+        # neighbours accept both processes.
         self.incarnation = min(above + 1, COUNT_LIMIT - 1)
         self.memory.live(self.incarnation)
         if self.state is JOINING:
@@ -369,8 +370,8 @@ class Agent:
                 return self.reject("stale-epoch")
             known.speaks(src, message.epoch)
             if self.amnesic:
-                # This agent has lost its state and is about to restart the computation under an even higher
-                # epoch number.
+                # Ignore the neighbour's newer computation. This agent has lost its state, and is about to
+                # make all agents start over anyway.
                 return self.reject("stale-epoch")
             if not self.may_restart(src):
                 return None
@@ -414,8 +415,8 @@ class Agent:
     # Restarting the computation (each attempt is an epoch)
 
     def far(self, epoch: int) -> bool:
-        """Return whether a received epoch number, which counts restarts of the computation, is so far ahead
-        of this agent's that it must be ignored.
+        """Return whether a received epoch number is too far ahead of this agent's to be accepted. Epoch
+        numbers count the restarts of the computation.
         """
         return epoch > self.epoch + FAR
 

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
-# A received number above this size is named as a possible cause when the protocol fails. Honest agents report
-# divergence before sending one (``vicinal.mechanisms.game.play.DIVERGED``).
+# If the protocol fails, the error message names any received number above this magnitude as a possible cause.
+# Honest agents report divergence before sending one (``vicinal.mechanisms.game.play.DIVERGED``).
 HUGE = 1e100
 # A received message of more bytes than this is named as a possible cause when the protocol fails, since
 # forwarding it may exceed the message size limit.

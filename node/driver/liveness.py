@@ -97,7 +97,8 @@ class Liveness:
         """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
         least = self._pace * PATIENCE * HEARTBEAT
         if self._longest:
-            # Include the lateness of this check itself, which is an early sign of a busy machine.
+            # Count a delay of this check as a gap between messages, since it is an early sign of a busy
+            # machine.
             self._silences.take(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
             self._longest = 0.0
         limit = min(max(least, self._silences.longest), MOST * least)

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from vicinal.node.driver.status import Status
     from vicinal.node.protocol.part import AgentId
 
-# Seconds between two requests for a suspected neighbour's retained status. A neighbour announces its
-# departure only once, and that message may have been lost.
+# Seconds between two requests to the broker for the status of a neighbour that seems to have failed. The
+# requests are needed because a neighbour announces its departure only once, and that message can be lost.
 ASK_EVERY = 2.0
 # For this many seconds after requesting a neighbour's status from the broker, an incoming status may be an
 # old retained message and not a sign of life.

@@ -214,8 +214,9 @@ class Neighbours:
 
     @property
     def calling(self) -> bool:
-        """Whether the agent must send heartbeats even while it sends ordinary messages. It must if it
-        suspects or has excluded a neighbour, or if a neighbour has excluded it.
+        """Whether the agent must send heartbeats in addition to its ordinary messages.
+
+        This is the case while a neighbour is suspected of failure, is excluded, or has excluded this agent.
         """
         return bool(self.absent) or bool(self._shunned) or self.liveness.uneasy
 
@@ -243,6 +244,8 @@ class Neighbours:
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:
-        """Return the active neighbours that are not in ``there``."""
+        """Return the neighbours that take part in the computation but are missing from the collection
+        ``there``.
+        """
         seen = set(there)
         return tuple(j for j in self.peers if j not in seen)

@@ -18,16 +18,18 @@ from vicinal.node.driver.usual import DurationEstimate
 EAGER = 0.01
 # The retransmission timeout in seconds before any round trip has been measured.
 QUESTION = 0.05
-# The backoff factor and the longest timeout in seconds. Doubling would cause stalls of several seconds after
-# a few consecutive losses, which occur in every lossy run.
+# The factor by which the retransmission timeout grows after each request, and its maximum in seconds. The
+# factor is below 2, because doubling would stall a run for seconds after a few consecutive losses, which
+# occur in every lossy run.
 GROWTH, CEILING = 1.5, 10.0
 # The number of rounds for which the retransmission timer stays on after a message was lost. At 1% loss, the
 # next loss usually occurs sooner.
 REMEMBERED = 16
-# Copies per retransmission after a loss. They are written together and cost little. At 30% loss, one
-# request-reply exchange in twenty then fails instead of one in two.
+# The number of copies of each retransmission to send after a loss. They are written together and cost little.
+# At 30% loss, they reduce the share of unanswered requests from one in two to one in twenty.
 AT_ONCE = 3
-# Relative jitter, so that agents waiting for each other do not retransmit simultaneously.
+# The random variation of the retransmission timeout, as a fraction of it. It keeps agents that wait for each
+# other from retransmitting simultaneously.
 JITTER = 0.2
 # Above this number of agents per process, heartbeat and timer intervals grow proportionally.
 CROWD = 500

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 # The minimum seconds between two replies to requests for this agent's status.
 TELL_EVERY = 0.05
-# The factor on the heartbeat interval if all neighbours run in the same process. Heartbeats then serve only
-# to reveal lost messages.
+# Heartbeats are sent this many times less often if all neighbours run in the agent's own process, since they
+# then serve only to reveal lost messages.
 QUIET = 16.0
 
 _SAYS = {JOINING: JOIN, PLAYING: UP, LINGERING: DONE, GONE: LEFT}
@@ -114,8 +114,9 @@ class Presence:
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
-            # A higher incarnation number may come from a clock reset or a forgery, so first move above it. If
-            # the same process then outbids this one again, it is really running, and this one exits.
+            # Another process claims this agent with a higher incarnation (restart) number. The cause may be a
+            # clock reset or a forgery, so first take a still higher number. If the other process then raises
+            # its number again, it is really running, and this process exits.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "

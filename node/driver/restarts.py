@@ -17,10 +17,12 @@ from vicinal.node.driver.liveness import HEARTBEAT
 if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
-# How far a neighbour's epoch number, which counts restarts of the computation, may be ahead of this agent's.
-# At ten restarts per second an honest network needs over a day to get this far, so an agent that restarts at
-# epoch 0 can still catch up. Without the bound, one message could move all agents to the last possible epoch
-# (``codec.COUNT_LIMIT``). With the bound and the rate limit, that takes 2^42 messages and 70,000 years.
+# The maximum by which a neighbour's epoch number (its count of computation restarts) may exceed this agent's.
+# Without this limit, one message could exhaust all epoch numbers (``codec.COUNT_LIMIT``).
+#
+# With the limit and the rate limit, that takes 2^42 messages and 70,000 years. An agent that restarts at
+# epoch 0 can still catch up: even at ten restarts per second, an honest network needs over a day to get this
+# far.
 FAR = 1 << 20
 # The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST is
 # more than a series of crashes causes. A refused restart is requested again by the neighbour's next

@@ -47,8 +47,8 @@ class Status:
 
     @property
     def rules(self) -> str:
-        """The hash of the rules that all agents share. This is ``digest`` without its suffix, the id of the
-        launch.
+        """The hash of the rules that all agents share, extracted from the ``digest`` field by removing the
+        launch id.
         """
         return self.digest.partition("~")[0]
 

@@ -190,8 +190,8 @@ class DiskStore:
                 (str() | None) as inputs,
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
                 if None not in (inputs, self._inputs) and inputs != self._inputs:
-                    # The agent's inputs have changed, so a replay would not reproduce the messages that its
-                    # neighbours received.
+                    # The saved state is unusable because the agent's inputs have changed. Replaying it would
+                    # not reproduce the messages that the neighbours received.
                     return None
                 return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent)
             case _:

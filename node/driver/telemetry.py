@@ -29,11 +29,12 @@ VERSION = 2
 # and the recorder is informed. 1 MiB holds about a minute of two numbers per round at 1,000 rounds per
 # second.
 LIMIT = 1 << 20
-# The maximum number of measurement rows per published batch. With 64 values per row, a batch then takes a
-# quarter of the message size limit.
+# The maximum number of rows (each holds one round's measurements) per published batch. With 64 values per
+# row, a batch then takes a quarter of the message size limit.
 ROWS = 512
-# ROWS and LIMIT apply up to this many columns. For rows k times as wide, ROWS is divided by k so that a batch
-# fits in a message, and LIMIT is multiplied by k so that the buffer holds as many rounds.
+# The number of measured values per round for which ROWS and LIMIT are sized. With k times as many values,
+# ROWS is divided by k so that a batch fits in a message, and LIMIT is multiplied by k so that the buffer
+# holds as many rounds.
 _COLUMNS = 64
 # The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
 # writes and acknowledges once per second.
@@ -46,8 +47,10 @@ Stream = tuple[int, int]
 
 @dataclass(slots=True)
 class _Batch:
-    """A batch of ``count`` consecutive measurement rows, numbered from ``first``. The marker that ends a
-    sequence of measurements counts as one row.
+    """The measurements of ``count`` consecutively recorded rounds, which are published together.
+
+    Each round is one row, and the rows are numbered from ``first``. The marker that ends a sequence of
+    measurements also counts as a row.
     """
 
     stream: Stream
@@ -80,7 +83,7 @@ class Telemetry:
         self._incarnation, self._every = incarnation, every
         self._kept: list[_Batch] = []  # a list, because even an empty deque takes 600 bytes
         self._bytes = 0
-        self._width = 1  # width of the widest row so far, in multiples of _COLUMNS
+        self._width = 1  # the largest number of values measured in one round so far, in multiples of _COLUMNS
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
         self._open()
@@ -122,7 +125,7 @@ class Telemetry:
         self._rows.append(tuple(record.values()))
 
     def __len__(self) -> int:
-        """Return the number of measurement rows that are waiting to be published."""
+        """Return the number of rounds whose measurements are waiting to be published."""
         return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
 
     @property

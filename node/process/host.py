@@ -35,9 +35,9 @@ from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.protocol.part import AgentConfig
 
-# Seconds between two passes of the loop that retransmits messages, publishes telemetry and reports progress.
-# This is no longer than the initial retransmission timeout. Rounds are driven by messages and do not wait for
-# the loop.
+# Seconds between two passes of the timer loop, which retransmits messages, publishes telemetry and reports
+# progress. The interval is no longer than the initial retransmission timeout. It does not slow the rounds,
+# which advance when messages arrive.
 BEAT = 0.05
 # If the timer loop wakes up late on a busy machine, its next sleep is extended by LATE times the delay, but
 # by at most LATEST seconds.
@@ -275,8 +275,11 @@ class Host:
         self._stirred.set()
 
     def take_receipts(self, message: dict[str, Any]) -> None:
-        """Handle a notice about the recorder, which saves the agents' measurements. Drop the measurements
-        that it has written, resend the rest if it has (re)connected, and discard all if it has stopped.
+        """Update the agents' measurement buffers after a notice about the recorder, which saves the
+        measurements.
+
+        Measurements that the recorder has written are dropped. The rest are resent if the recorder has
+        (re)connected, and discarded if it has stopped.
         """
         self._listened.set()
         self._stirred.set()

@@ -145,8 +145,8 @@ class HostGroup:
         neighbouring processes listed in ``own``.
         """
         observe = partial(self._observe, own.epoch)
-        # The stopping rule needs a bound on the diameter of the graph of host processes. Their number minus
-        # one is such a bound, even after some have failed.
+        # The stopping rule needs an upper bound on the hops between any two processes. Use the number of
+        # processes minus one, which holds even after some have failed.
         stopping = counters(self._hosts - 1)
         return party(own, self._members, self._homes, self._make, observe, stopping)
 

@@ -1,4 +1,4 @@
-"""Tell the user's source files from installed ones, and locate errors in them."""
+"""Distinguish the user's source files from installed ones, and locate errors in the user's files."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 @functools.cache
 def _list_library_folders() -> tuple[Path, ...]:
     package = Path(__file__).parents[2]
-    # In a checkout, the subpackages are symbolic links.
+    # Resolve each subpackage separately, because in a source checkout they are symbolic links.
     return tuple(path.resolve() for path in (Path(os.__file__).parent, package, *package.iterdir()))
 
 

@@ -154,8 +154,10 @@ class _Group:
 
     def words(self) -> tuple[Any, ...]:
         """Return this round's broadcasts for agents in other processes, as the message kind and a tuple of
-        (sender, body) pairs. If the bodies are marked as sharing their first element, it is sent once, as a
-        third item.
+        (sender, body) pairs.
+
+        If all bodies are marked as having the same first element, that element is removed from them and
+        returned once, as a third item.
         """
         bodies = tuple([(i, self.says[i].body) for i in self._heard])
         if self.spoken.shared and bodies:

@@ -66,8 +66,10 @@ class Routes:
         )
 
     def exponents(self) -> Vector:
-        """Return max(1, d - 1) for each other agent, where d is its distance in hops, in the order of
-        ``agents``. These are the exponents e(i, r) of the mechanism's parameter xi.
+        """Return max(1, hops - 1) for the route to each other agent, in the order of ``agents``. The
+        mechanisms that allocate goods use these numbers as exponents.
+
+        They are the exponents e(i, r) of the mechanism's parameter xi.
 
         A neighbour's proxy of itself carries one factor xi, hence 1 and not 0 at distance one.
         """

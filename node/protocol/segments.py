@@ -25,7 +25,8 @@ def each(function: Callable[[float], float], values: Vector) -> Vector:
 
 
 class Segments:
-    """A partition of m items into n lists. Reductions map an array of shape (m,) to shape (n,).
+    """A partition of a flat array of m items into n lists, such as one list per agent. Methods such as
+    ``sum`` return one value per list.
 
     Args:
         owner: the list index of each item, ascending.

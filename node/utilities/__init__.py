@@ -1,4 +1,5 @@
-"""Utility functions v_i: strictly concave, with known bounds on their curvature.
+"""The utility functions by which agents value allocations. They are strictly concave, with known bounds on
+their curvature.
 
 ``build`` creates a utility from its description in an agent's configuration. An agent never sends its utility
 to other agents. All vectors have shape (K,).
@@ -45,7 +46,7 @@ FAMILIES = {
 
 
 def build(spec: Mapping[str, Any]) -> Utility:
-    """Create a utility from its description.
+    """Create an agent's utility function from its description.
 
     Args:
         spec: ``family`` and its parameters, as ``vicinal.topologies.valuations`` produces them. theta, sigma,

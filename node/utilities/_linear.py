@@ -18,13 +18,15 @@ class PartlyLinear(Quadratic):
     """
 
     def __post_init__(self) -> None:
-        # Run the base class's parameter checks on a copy in which each zero theta is replaced by a valid
-        # value.
+        # The base class rejects a quadratic coefficient (theta) of zero, so run its parameter checks on a
+        # copy in which those zeros are replaced.
         Quadratic(np.where(self.theta == 0.0, -1.0, self.theta), self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the smallest optimal demand at this price. If the objective is linear in a good, demand is
-        +inf when the price is below the marginal value sigma, and -inf otherwise.
+        """Return the smallest quantity of each good that is optimal for the agent at this price.
+
+        If the objective is linear in a good, that quantity is +inf when the price is below the marginal value
+        sigma, and -inf otherwise.
         """
         slope = 2.0 * self.theta - ridge
         unlimited = np.where(price < self.sigma, np.inf, -np.inf)

@@ -22,7 +22,7 @@ class BoundedUtility:
 
     Attributes:
         inner: the unrestricted utility v. It must be separable, or clipping its demand would not be optimal.
-        low, high: the bounds, shape (K,), with low <= high. A missing bound is infinite.
+        low, high: the bounds, one per good, with low <= high. A missing bound is infinite.
 
     Raises:
         ValueError: if v is not separable or the bounds are invalid.
@@ -46,7 +46,7 @@ class BoundedUtility:
 
     @property
     def goods(self) -> int:
-        """The number of goods, K."""
+        """The number of goods."""
         return self.inner.goods
 
     @property
@@ -56,8 +56,9 @@ class BoundedUtility:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The curvature bounds of the wrapped, unrestricted utility. They do not reflect that demand stops
-        responding to the price at a floor or ceiling.
+        """The curvature bounds of the wrapped utility function, ignoring the limits on the allocation.
+
+        They do not reflect that demand stops responding to the price at a floor or ceiling.
         """
         return self.inner.curvature
 
@@ -72,15 +73,18 @@ class BoundedUtility:
         return self.inner.gradient(x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the x within the bounds that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2."""
+        """Return the allocation that the agent prefers at this price, among those within its bounds.
+
+        This is the x that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2 for the utility v.
+        """
         return np.clip(self.inner.demand(price, ridge), self.low, self.high)
 
     def allows(self, x: Vector) -> bool:
-        """Return whether x is within the bounds, up to rounding."""
+        """Return whether the allocation x is within the agent's bounds, up to rounding."""
         ends = np.abs([self.low, self.high])
         hair = 1e-12 * (np.where(np.isfinite(ends), ends, 0.0).max(axis=0) + np.abs(x))
         return bool(((x >= self.low - hair) & (x <= self.high + hair)).all())
 
     def bound(self, x: Vector) -> NDArray[np.bool_]:
-        """Return a mask of the entries of x that are at or beyond a bound."""
+        """Return a mask of the goods for which the allocation x is at or beyond a bound."""
         return (x <= self.low) | (x >= self.high)

@@ -67,9 +67,9 @@ class GradientChecker:
             return g
         values, vectors = np.linalg.eigh(-differences(self.gradient, x, g, NEAR))
         lowest, highest = float(self._curvature[0].min()), float(self._curvature[1].max())
-        # Each column of the finite-difference Hessian averages over a different segment, so its eigenvalues
-        # cannot prove that the curvature bounds are violated. Its eigenvectors only suggest directions to
-        # test.
+        # Use the estimated Hessian only to choose directions (its eigenvectors) in which to test the
+        # curvature. Its eigenvalues cannot prove a violation, because each finite difference averages over a
+        # different segment.
         for value, direction in ((values[0], vectors[:, 0]), (values[-1], vectors[:, -1])):
             if not lowest <= value <= highest:
                 self._last = x, g

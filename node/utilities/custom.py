@@ -29,7 +29,8 @@ _PROBE = 2.0**-6
 
 
 class UserUtility(Protocol):
-    """The interface of a user-defined utility. Arguments are fresh float64 arrays of shape (K,).
+    """The interface of a user-defined utility function. Each argument is a fresh float64 array with one entry
+    per good.
 
     Optional members: ``goods`` (K, if the class supports only one number of goods), ``separable`` (False by
     default if K > 1), ``hessian(x)`` of shape (K, K), which saves gradient evaluations, and ``demand(price,
@@ -38,17 +39,18 @@ class UserUtility(Protocol):
 
     @property
     def curvature(self) -> tuple[ArrayLike, ArrayLike]:
-        """Positive bounds (lowest, highest) on the eigenvalues of -Hess v at every x.
+        """Positive bounds (lowest, highest) on the eigenvalues of the utility's negated Hessian, valid at
+        every allocation.
 
         Each is one number or one per good. If v is separable, they bound -v'' of each good.
         """
 
     def value(self, x: Vector) -> float:
-        """Return v(x) for any x in R^K."""
+        """Return the utility of the allocation x, whose entries may be any real numbers."""
         ...
 
     def gradient(self, x: Vector) -> ArrayLike:
-        """Return grad v(x), shape (K,), accurate to about twelve digits."""
+        """Return the marginal utility of each good at the allocation x, accurate to about twelve digits."""
         ...
 
 
@@ -62,7 +64,7 @@ class Custom:
 
     Args:
         user: an instance of the user's class.
-        goods: K >= 1.
+        goods: the number of goods K, at least 1.
         name: the class name for error messages.
 
     Raises:
@@ -103,7 +105,7 @@ class Custom:
         return cls(user, goods, name)
 
     def value(self, x: Vector) -> float:
-        """Return v(x).
+        """Return the utility of the allocation x, as computed by the user's class.
 
         Raises:
             NotFinite: if the value is not a finite number.
@@ -114,7 +116,7 @@ class Custom:
         return float(value.reshape(()))
 
     def gradient(self, x: Vector) -> Vector:
-        """Return grad v(x), shape (K,).
+        """Return the marginal utility of each good at the allocation x, as computed by the user's class.
 
         Raises:
             NotFinite: naming the good, if it is not K finite numbers.
@@ -122,8 +124,10 @@ class Custom:
         return self._vector("gradient", self._call("gradient", x.copy()), x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the demand at this price: the x that solves grad v(x) - ridge x = price for the utility v.
-        The residual is at most 1e-12 (1 + |price|), or the rounding error if that is larger.
+        """Solve numerically for the allocation that the agent prefers at this price.
+
+        This is the x with grad v(x) - ridge x = price for the utility v. The residual is at most 1e-12 (1 +
+        |price|), or the rounding error if that is larger.
 
         Raises:
             CurvatureLeft: if the declared bounds do not hold where the gradient is evaluated.
@@ -136,8 +140,8 @@ class Custom:
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
-            # At small prices the default accuracy is absolute, which is too coarse if marginal values are
-            # small too.
+            # Tighten the solver's tolerance if both prices and marginal utilities are small. The default
+            # tolerance is absolute at small prices, and would be too coarse.
             size = float((np.abs(price) + np.abs(self.gradient(start)) + lowest * np.abs(start)).max())
             if _NO_PRICE < size < _SMALL_PRICE:
                 aim, noise = accuracy * size, float(accuracy.max())
@@ -205,7 +209,7 @@ class Custom:
             return getattr(self._user, method)(*arguments)
 
     def _vector(self, method: str, result: Any, argument: Vector) -> Vector:
-        """Validate the result of a user's method and copy it to a float64 array of shape (K,)."""
+        """Validate the result of a user's method and copy it to a float64 array with one entry per good."""
         v = np.array(result, dtype=np.float64)
         if v.size != self.goods or v.ndim > 1:
             raise NotFinite(

@@ -39,8 +39,9 @@ class CurvatureLeft(UtilityError):
 
 
 class NotInverted(UtilityError):
-    """The demand at a price could not be found to the required accuracy. The demand is the x that solves grad
-    v(x) - ridge x = price for the utility v.
+    """An agent's demand at a given price could not be computed to the required accuracy.
+
+    The demand is the x that solves grad v(x) - ridge x = price for the utility v.
 
     Attributes:
         price: the price, shape (K,).

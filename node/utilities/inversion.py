@@ -1,5 +1,7 @@
-"""Compute an agent's demand x numerically, by solving grad v(x) - ridge x = price. The utility v is strictly
-concave with known curvature bounds, and ``ridge`` weights a quadratic penalty on x.
+"""Compute numerically which allocation an agent demands at a given price.
+
+The demand x solves grad v(x) - ridge x = price. The utility v is strictly concave with known curvature
+bounds, and ``ridge`` weights a quadratic penalty on x.
 
     x = argmax v(x) - price.x - sum_k ridge_k x_k^2 / 2
 
@@ -30,8 +32,8 @@ EPS = float(np.finfo(np.float64).eps)
 # The rounding error of a carefully computed gradient, relative to its largest term. It allows half an ulp for
 # each of a few operations in the gradient and the residual.
 ROUNDING = 16 * EPS
-# The iteration limit. Bisection needs 60 steps if the curvature bounds differ by a factor of 10^6, and at
-# least every third step is a halving.
+# The maximum number of solver iterations. At least every third iteration is a bisection, and 60 bisections
+# suffice if the curvature bounds differ by a factor of 10^6.
 LIMIT = 200
 # The finite-difference step, relative to max(1, |x|). It is sqrt(eps), which balances rounding and
 # truncation. It solved all of 3,600 random cases with condition numbers below 10^6; a step 16 times as long
@@ -40,9 +42,7 @@ STEP = 2.0**-26
 
 
 def goal(price: Vector) -> Vector:
-    """Return, for each good, the residual allowed when solving for the demand at this price. The shape is
-    (K,).
-    """
+    """Return, for each good, the residual allowed when solving for the demand at this price."""
     return TOLERANCE * (1.0 + np.abs(price))
 
 
@@ -56,7 +56,9 @@ def invert_separable(
     accuracy: Vector,
     noise: float = 0.0,
 ) -> Vector:
-    """Solve gradient_k(x_k) - ridge_k x_k = price_k for all goods k at once.
+    """Compute an agent's demand at this price, for a utility that is a sum over single goods.
+
+    This solves gradient_k(x_k) - ridge_k x_k = price_k for all goods k at once.
 
     This is a bracketed secant method. If r is the initial residual, the root lies between x + r/(highest +
     ridge) and x + r/(lowest + ridge). Bisection replaces a step that leaves the bracket, and every third step
@@ -137,7 +139,9 @@ def invert(
     noise: float = 0.0,
     hessian: Hessian | None = None,
 ) -> Vector:
-    """Solve gradient(x) - ridge x = price for a non-separable utility.
+    """Compute an agent's demand at this price, for a utility in which the goods are interdependent.
+
+    This solves gradient(x) - ridge x = price.
 
     This is a damped Newton method on the concave objective F(x) = v(x) - price.x - ridge.x^2/2. Armijo's
     condition is tested with slopes only, because differences of values drown in rounding near the solution.
@@ -201,7 +205,8 @@ def invert(
 
 
 def differences(gradient: Gradient, x: Vector, g: Vector, step: float = STEP) -> Matrix:
-    """Estimate the symmetric Hessian at x from forward differences of the gradient, shape (K, K).
+    """Estimate the utility's Hessian at x from forward differences of the gradient. The result is symmetric,
+    with one row and one column per good.
 
     Args:
         g: the gradient at x.

@@ -1,4 +1,4 @@
-"""A separable utility whose curvature is highest at a target amount and lower away from it.
+"""A utility function that is a sum over goods, and is most curved at a target quantity of each good.
 
     v(x) = sum_k sigma x - low x^2/2 - (high - low) w^2 log cosh((x - m) / w)
     v'   = sigma - low x - (high - low) w tanh((x - m) / w)
@@ -28,8 +28,10 @@ _STEPS = 100
 
 @dataclass(frozen=True, slots=True)
 class LogCosh:
-    """A utility that is a quadratic minus a log-cosh term, so that its curvature peaks at ``centre``. The
-    module docstring gives the formula. All attributes have shape (K,), one entry per good.
+    """A utility function that is a quadratic minus a log-cosh term, so that its curvature peaks at
+    ``centre``.
+
+    The module docstring gives the formula. All attributes have one entry per good.
 
     Attributes:
         low, high: bounds of -v'', 0 < low <= high.
@@ -59,7 +61,7 @@ class LogCosh:
 
     @property
     def goods(self) -> int:
-        """The number of goods, K."""
+        """The number of goods."""
         return self.low.size
 
     @property
@@ -69,8 +71,8 @@ class LogCosh:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The tight bounds (low, high) on the utility's curvature -v''. The curvature approaches ``low`` for
-        amounts far from ``centre``.
+        """The tight bounds (low, high) on the utility's negated second derivative, which approaches ``low``
+        at allocations far from ``centre``.
         """
         return self.low, self.high
 
@@ -85,15 +87,18 @@ class LogCosh:
         return math.fsum(((self.sigma - 0.5 * self.low * x) * x - bend).tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """Return the marginal utility of each good: sigma - low x - (high - low) width tanh((x - centre) /
-        width).
+        """Return the marginal utility of each good at the allocation x.
+
+        It equals sigma - low x - (high - low) width tanh((x - centre) / width).
         """
         bend = (self.high - self.low) * self.width * np.tanh((x - self.centre) / self.width)
         return np.asarray(self.sigma - self.low * x - bend)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the demand at this price: the x that solves v'(x) - ridge x = price for every good. The
-        residual is at most 1e-12 (1 + |price|), or the rounding error if that is larger.
+        """Return the allocation that the agent prefers at this price.
+
+        For every good, this is the x that solves v'(x) - ridge x = price. The residual is at most 1e-12 (1 +
+        |price|), or the rounding error if that is larger.
 
         Raises:
             NotInverted: if it cannot be found, because a number overflows.

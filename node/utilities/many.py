@@ -36,7 +36,9 @@ class UtilityBatch:
         self._sigma = np.array([v.sigma for _, v in quadratic]).reshape(shape)
 
     def gradient(self, x: Matrix) -> Matrix:
-        """Return the gradient of each agent's utility at its own allocation, as n agents by K goods."""
+        """Return each agent's marginal utilities at its own allocation, with one row per agent and one column
+        per good.
+        """
         found = np.empty_like(x)
         if self._theta.size:
             found[self._rows] = 2.0 * self._theta * x[self._rows] + self._sigma
@@ -44,8 +46,9 @@ class UtilityBatch:
         return found
 
     def demand(self, price: Matrix, ridge: Matrix | Vector | float = 0.0) -> Matrix:
-        """Return each agent's demand at its own price and quadratic penalty ``ridge``, as n agents by K
-        goods. See ``Utility.demand``.
+        """Return each agent's demand at its own price, with one row per agent and one column per good.
+
+        ``ridge`` weights each agent's quadratic penalty; see ``Utility.demand``.
         """
         found = np.empty_like(price)
         ridges = np.broadcast_to(ridge, price.shape)

@@ -1,4 +1,7 @@
-"""Quadratic utilities, either separable as in the thesis' simulations or with interdependent goods."""
+"""Quadratic utility functions, for independent or interdependent goods.
+
+The thesis' simulations use independent goods.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +20,12 @@ ROUNDED = 16 * float(np.finfo(np.float64).eps)
 
 @dataclass(frozen=True, slots=True)
 class Quadratic:
-    """The separable utility v(x) = sum_k theta_k x_k^2 + sigma_k x_k (thesis section 5.2).
+    """A utility function that is a sum of one quadratic per good.
+
+    With x_k units of good k, it is v(x) = sum_k theta_k x_k^2 + sigma_k x_k (thesis section 5.2).
 
     Attributes:
-        theta: shape (K,), < 0; half the second derivative.
+        theta: shape (K,) for K goods, < 0; half the second derivative.
         sigma: shape (K,); marginal value of the first unit.
     """
 
@@ -39,7 +44,7 @@ class Quadratic:
 
     @property
     def goods(self) -> int:
-        """The number of goods, K."""
+        """The number of goods."""
         return self.theta.size
 
     @property
@@ -49,8 +54,8 @@ class Quadratic:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The lower and upper bound on the utility's curvature -v''. It is constant, so both equal
-        -2 theta.
+        """The lower and upper bound on the utility's negated second derivative. Both equal -2 times the
+        quadratic coefficient ``theta``.
         """
         return -2.0 * self.theta, -2.0 * self.theta
 
@@ -59,28 +64,30 @@ class Quadratic:
         return math.fsum(((self.theta * x + self.sigma) * x).tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """Return the marginal values 2 theta x + sigma."""
+        """Return the marginal utility of each good at the allocation x."""
         return 2.0 * self.theta * x + self.sigma
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the demand (price - sigma) / (2 theta - ridge)."""
+        """Return the allocation that the agent prefers at this price; see ``Utility.demand``."""
         return (price - self.sigma) / (2.0 * self.theta - ridge)
 
 
 @dataclass(frozen=True, slots=True)
 class QuadraticForm:
-    """A quadratic utility of interdependent goods: v(x) = x'Hx/2 + sigma'x, with the Hessian matrix H.
+    """A quadratic utility function in which the value of one good may depend on the quantities of the others.
+
+    It is v(x) = x'Hx/2 + sigma'x, with the Hessian matrix H.
 
     Attributes:
-        hessian: H, shape (K, K), negative definite. Asymmetry due to rounding is averaged out.
+        hessian: H, shape (K, K) for K goods, negative definite. Asymmetry due to rounding is averaged out.
         sigma: the marginal values at x = 0, shape (K,).
     """
 
     hessian: Matrix
     sigma: Vector
     _eigenvalues: Vector = field(init=False, repr=False, compare=False)
-    # Caches the inverse of H - diag(ridge) for the last `ridge` passed to `demand`, because a mechanism with
-    # fixed parameters always passes the same one.
+    # Caches the matrix inverse that `demand` computed for the last penalty weight `ridge`, because a
+    # mechanism with fixed parameters always passes the same weight.
     _factor: list[tuple[bytes, Matrix, Matrix]] = field(
         init=False, repr=False, compare=False, default_factory=list
     )
@@ -108,7 +115,7 @@ class QuadraticForm:
 
     @property
     def goods(self) -> int:
-        """The number of goods, K."""
+        """The number of goods."""
         return self.sigma.size
 
     @property
@@ -133,12 +140,14 @@ class QuadraticForm:
         )
 
     def gradient(self, x: Vector) -> Vector:
-        """Return the marginal values H x + sigma."""
+        """Return the marginal utility of each good at the allocation x."""
         return np.asarray(_times(self.hessian, x) + self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the demand at this price, (H - diag(ridge))^{-1} (price - sigma) with the Hessian H. One
-        step of iterative refinement reduces the residual to rounding error.
+        """Return the allocation that the agent prefers at this price.
+
+        It is (H - diag(ridge))^{-1} (price - sigma), with the Hessian H. One step of iterative refinement
+        reduces the residual to rounding error.
         """
         key = np.asarray(ridge, dtype=np.float64).tobytes()
         if not self._factor or self._factor[0][0] != key:

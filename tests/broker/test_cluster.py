@@ -46,8 +46,9 @@ def library():
 
 
 def leads(server):
-    """Return whether this server's log shows it as a leader in the NATS cluster. Losing a leader blocks new
-    connections for up to 9 s.
+    """Return whether this server's log shows it as a leader in the NATS cluster.
+
+    This matters because stopping a leader blocks new connections for up to 9 s.
     """
     return "Self is new JetStream cluster metadata leader" in server.log or "$MQTT_sess'" in server.log
 

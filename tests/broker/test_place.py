@@ -26,7 +26,9 @@ def places(tmp_path, monkeypatch):
 
 @pytest.fixture
 def free(monkeypatch):
-    """Return a dict that overrides the free bytes reported for a path. Other paths are unaffected."""
+    """Return a dict in which a test can set the free bytes reported for a path. Other paths report their real
+    free space.
+    """
     free = {}
 
     class Room:

@@ -27,8 +27,10 @@ def worst(net, x):
 
 
 def check_mass(net, x):
-    """Assert that ratio consensus conserves mass at every agent. Its numerator y, plus all that it sent,
-    minus all that it received, must equal its input. The same balance for its denominator z must equal 1.
+    """Assert that no agent in ratio consensus creates or loses any of the values being averaged.
+
+    An agent's numerator, plus all that it sent, minus all that it received, must equal its input. The same
+    balance for its denominator must equal 1.
     """
     for i, say in net.says.items():
         y, z, *_, links = say.snapshot
@@ -149,7 +151,7 @@ def test_a_link_made_later_starts_from_zero_and_speaks_privately():
     net._newest["d"], net._gone["d"], net._lives["d"] = {}, [], 0
     net.protocols["d"] = ratio(x["d"], ["a"])
     net.says["d"] = next(net.protocols["d"])
-    # "d" sends one tick before "a" knows of the link, so it must not receive that tick's message from "a".
+    # The new agent "d" receives nothing in its first step, because "a" does not know of their link yet.
     net.hears["d"] = []
     net.step()
     net.hears["d"] = ["a"]

@@ -75,8 +75,8 @@ def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
     # Draw the most samples for minimum consensus, whose round count varies most and is cheapest to simulate.
     draws = 400 if primitive == "minimum" else 50 if expected < 200 else 10
     mean, low, high = interval(primitive, graph, percent / 100, draws)
-    # For small round counts, 5 % is less than one round. So also pass if the expected count lies within the
-    # samples' 95 % interval.
+    # Also pass if the expected round count lies within the samples' 95 % interval, because for small counts
+    # the 5 % tolerance is less than one round.
     assert abs(mean / expected - 1) <= 0.05 or low <= expected <= high, (mean, low, high)
 
 

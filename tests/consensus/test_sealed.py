@@ -107,8 +107,8 @@ def test_a_commitment_tells_nothing_without_its_secret():
 
 
 def test_whoever_has_seen_an_exchange_can_open_none_of_those_that_follow():
-    """Test that commitments differ when an exchange is repeated with the same values, after an agent has lost
-    its state.
+    """Test that agents produce different commitments to the same values when commit-and-reveal is repeated
+    after an agent has lost its state.
     """
     said = {}
 
@@ -183,8 +183,9 @@ def test_second_thoughts_come_too_late():
 
 
 def test_a_copied_commitment_opens_nothing():
-    """Test that agent b is caught if it copies a neighbour's commitment and revealed value under its own id,
-    to match a value that it does not know.
+    """Test that an agent is caught if it passes off a neighbour's commitment and revealed value as its own.
+
+    Copying would otherwise let the agent match a value without knowing it.
     """
 
     def copycat(src, dst, kind, round_, said):

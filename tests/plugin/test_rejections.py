@@ -30,7 +30,9 @@ def is_bid(body, sender):
 
 
 def bid(config, resume=None):
-    """Send valid bids, except that the private input overrides the message of round 2."""
+    """Send a valid bid in each round. In round 2, replace parts of the message with those in the agent's
+    private input, so that a test can make it invalid.
+    """
     for k in range(4):
         message = {"body": (1.0,), **(config.private if k == 2 else {})}
         yield Say(**message, kind="bid", accepts=is_bid, accepts_told=shapes.REAL)

@@ -32,8 +32,8 @@ def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
     config = replace(config, utility=copy.deepcopy(config.private["value"]), contract=copy.deepcopy(rules))
     resumable = "resume" in inspect.signature(function).parameters
     protocol = function(config, resume=resume) if resumable else function(config)
-    # Forward the messages one by one. The driver that executes this generator would ignore the state
-    # snapshots attached to messages that pass through `yield from`.
+    # Forward the messages in a loop instead of with `yield from`, which would keep their crash-recovery
+    # snapshots from being saved.
     try:
         say = next(protocol)
         while True:

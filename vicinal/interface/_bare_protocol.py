@@ -31,7 +31,7 @@ _OUTCOME = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "va
 
 
 class BareProtocolSection(Section):
-    """A generator function and its public parameters."""
+    """The scenario settings that name a user's protocol function and its public parameters."""
 
     name: str = Field(description='"protocol"')
     function: str = Field(pattern=r"^[\w.]+:\w+$", description='"module:function"')

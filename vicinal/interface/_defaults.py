@@ -1,5 +1,5 @@
-"""The default evaluation of a run, for mechanisms that declare their outcome columns and do not override
-``Mechanism.judge``.
+"""The default evaluation of a finished run. It serves mechanisms that declare which result fields form their
+outcome, and define no ``judge`` method of their own.
 """
 
 from __future__ import annotations
@@ -27,13 +27,16 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
 
 REPLAY = "replay"
-# The tolerance for comparing a stored outcome with a rerun. Another machine may round differently.
+# The tolerance for comparing a stored outcome with a rerun, needed because another machine may round
+# differently.
 REPLAY_TOLERANCE = 1e-9
 
 
 def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
-    """Collect each outcome column from the agents' results, as column key -> agent -> value. The additional
-    key ``recorded_names`` lists the measurements recorded during the run.
+    """Collect the outcome's fields, such as allocation and payment, from all agents' results.
+
+    The result maps field name -> agent -> value. The additional key ``recorded_names`` lists the measurements
+    recorded during the run.
     """
     numbers: dict[str, Any] = {
         column.key: {agent: _to_lists(result[column.name]) for agent, result in run.results.items()}
@@ -87,7 +90,7 @@ def list_checks(result: Result) -> Iterator[Check]:
 
 
 def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
-    """Yield a ``Quantity`` to display for each numeric outcome column and each recorded measurement."""
+    """Yield a ``Quantity`` to display for each numeric field of the outcome and each recorded measurement."""
     recorded = dict.fromkeys(result.numbers.get("recorded_names", ()))
     for column in outcome.columns:
         values = {agent: flatten(value) for agent, value in result.numbers.get(column.key, {}).items()}
@@ -116,14 +119,14 @@ def flatten(value: Any) -> list[float] | None:
 
 
 def replay(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:
-    """Run a game in lockstep and return each agent's result."""
+    """Simulate a game round by round without a network, and return each agent's result."""
     configs = game.parts(REPLAY)
     neighbours = {agent: config.in_neighbours for agent, config in configs.items()}
     return lockstep.run({agent: protocol(config) for agent, config in configs.items()}, neighbours).results
 
 
 def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
-    """Run the protocol again and compare every column of the stored outcome with the replay."""
+    """Run the protocol again, and check that it reproduces every field of the stored outcome."""
     if recorded.free:
         return unchecked(REPLAY, "an asynchronous run cannot be replayed")
     results = recorded.results

@@ -1,5 +1,5 @@
-"""Suggest the intended mechanism when the user types a synonym, a misspelling or the value of one of its
-options instead of its name.
+"""Suggest which mechanism the user meant by an unknown name. The name may be a synonym, a misspelling or the
+value of a mechanism's option.
 """
 
 from __future__ import annotations

@@ -64,8 +64,8 @@ class Contract(Protocol[View]):
         ...
 
     def best_response(self, view: View) -> Matrix:
-        """Return the unique message that maximises the agent's utility minus its tax, v_i(x_i) - t_i, given
-        the neighbours' messages.
+        """Return the unique message that maximises the agent's utility minus its tax, given the neighbours'
+        messages.
         """
         ...
 
@@ -74,8 +74,9 @@ class Contract(Protocol[View]):
         ...
 
     def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
-        """Return the distance between the agent's message and its best response, measured in the norm in
-        which the best-response map is a contraction.
+        """Return the distance between the message that the agent sent and its best response.
+
+        The distance uses the norm in which the best-response map is a contraction.
 
         The residuals of all agents must combine to the norm of beta(m) - m, where beta is the best-response
         map.
@@ -92,8 +93,8 @@ class Contract(Protocol[View]):
         ...
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return an upper bound on how far the past messages that the learning dynamics remember are from the
-        newest messages, in the norm of ``residual``.
+        """Return an upper bound on the distance between the newest messages and the older ones that the agent
+        still uses for its predictions. The norm is that of ``residual``.
 
         Learning dynamics with memory need this. Together, the agents' bounds must cover every message entry.
 

@@ -43,4 +43,4 @@ class DeviationModel:
         return {}
 
 
-Payoff = Callable[[Any, int], float]  # maps (strategy, round) to the payoff v_i(x_i) - t_i
+Payoff = Callable[[Any, int], float]  # maps (strategy, round) to the agent's utility minus its tax

@@ -41,10 +41,13 @@ class Environment:
     agent_table: ClassVar[str | None] = None
     all_want: ClassVar[bool] = True
     capacity_rule: ClassVar[str | None] = None
-    # Two settings for ``vicinal.compare``. ``_sharing_keys`` holds the ``[environment]`` keys that make
-    # agents share one capacity, with non-negative shares that sum to at most that capacity; it is None if the
-    # environment cannot express this. ``_ignores_utilities`` is true if the environment's mechanisms allocate
-    # without knowing the utilities.
+    # Two settings for ``vicinal.compare``.
+    #
+    # ``_sharing_keys`` holds the ``[environment]`` settings that make agents divide one capacity into
+    # non-negative shares, without exceeding it. None means that the environment has no such settings.
+    #
+    # ``_ignores_utilities`` is true if the environment's mechanisms allocate without knowing the agents'
+    # utility functions.
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = None
     _ignores_utilities: ClassVar[bool] = False
 
@@ -53,8 +56,8 @@ class Environment:
         return {"capacities": list(capacities.values())}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
-        """Convert per-agent values that a Python caller labelled by name, such as by good, into the entries
-        of the scenario's table of agents (``agent_table``).
+        """Convert a Python caller's labelled values, such as each agent's value for each named good, into the
+        scenario's per-agent entries (``agent_table``).
 
         By default a single column is the entry itself, and several become lists in one common order.
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
@@ -119,11 +122,13 @@ class Environment:
         return None
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the utility of these amounts to an agent with the private input ``own``."""
+        """Return the utility of an allocation to an agent with the private input ``own``."""
         raise NotImplementedError(f"environment {self.kind!r} has no value()")
 
     def worth(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
-        """Return each agent's utility. By default it depends only on the agent's own amounts."""
+        """Return each agent's utility for the allocation. By default it depends only on what that agent
+        receives.
+        """
         return {i: self.value(game.private[i], x) for i, x in amounts.items()}
 
     def welfare(self, game: Game, amounts: Amounts) -> float:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 _BARE = re.compile(r"[A-Za-z0-9_-]+\Z")  # a key that TOML allows without quotes
 _CREDENTIALS = re.compile(r"://[^\s\"]*@")
-_SHOWN = 80  # the most characters of a value that an error message quotes
+_SHOWN = 80  # the maximum number of characters of a value that an error message quotes
 
 
 @dataclass(frozen=True, slots=True)

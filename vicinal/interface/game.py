@@ -94,13 +94,13 @@ class FinishedRun:
 
     @property
     def finished_components(self) -> list[Component]:
-        """The components that reached a result."""
+        """The connected components of the network whose agents reached a result."""
         return [part for part in self.components if part.stranded is None]
 
 
 @dataclass(frozen=True, slots=True)
 class Precheck:
-    """The findings of a mechanism's check, before a run, of whether it can solve the scenario.
+    """The result of checking, before a run, whether a mechanism can solve the scenario.
 
     Attributes:
         title: the heading of ``facts`` in ``vicinal show``.

@@ -135,7 +135,8 @@ class Mechanism:
     # Methods that evaluate a finished run.
 
     def judge(self, run: FinishedRun) -> Mapping[str, object] | DataclassInstance:
-        """Evaluate a finished run and return its numbers, as a dataclass or a mapping of JSON data.
+        """Evaluate a finished run and return its metrics, such as welfare, as a dataclass or a mapping of
+        JSON data.
 
         Each number becomes an attribute of the ``Result`` and a key of ``result.json``, so its name must
         differ from the attributes of ``Result``. The runner adds the columns of ``outcome``. By default,
@@ -146,7 +147,9 @@ class Mechanism:
         return evaluate(self._declared_outcome, run)
 
     def checks(self, found: Result) -> Iterable[Check]:
-        """Return the checks on the numbers from ``judge``. By default, check efficiency."""
+        """Return the checks on the metrics that ``judge`` computed. By default, check that the welfare is
+        optimal.
+        """
         from vicinal.interface._defaults import list_checks
 
         return list_checks(found)
@@ -191,8 +194,10 @@ class Mechanism:
         return () if outcome is None else list_quantities(outcome, found)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the values that a run should converge to, or None if they are unknown. The web page uses
-        them during the run. They have the form of the first item of ``quantities``, without final values.
+        """Return the values that a run should converge to, for the web page to use during the run. Return
+        None if they are unknown.
+
+        They have the form of the first item of ``quantities``, without final values.
         """
         return None
 

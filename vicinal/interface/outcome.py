@@ -34,7 +34,7 @@ class AgentResult:
 
 @dataclass(frozen=True)
 class Allocation(AgentResult):
-    """The amounts that an agent receives, and its payment.
+    """The quantity of each good that an agent receives, and its payment.
 
     Attributes:
         allocation: the amount of each good.
@@ -51,7 +51,7 @@ class Allocation(AgentResult):
 
 @dataclass(frozen=True)
 class Column:
-    """One column of a mechanism's outcome.
+    """One field of the agents' results, such as the payment, that is shown as a column of the outcome table.
 
     Attributes:
         name: the column's name, which is also the field of an agent's result that holds it.
@@ -68,7 +68,9 @@ class Column:
 @dataclass(frozen=True, kw_only=True)
 class OutcomeSpec:
     """The declaration of which fields of the agents' results form a mechanism's outcome, such as allocation
-    and payment. It is independent of the quantity that measures convergence.
+    and payment.
+
+    These fields need not include the quantity that measures convergence.
 
     Attributes:
         payment: the column with the money that an agent pays, or None for a mechanism without money.
@@ -110,7 +112,8 @@ class _ColumnLayout:
 
 @dataclass(frozen=True)
 class NamedColumn:
-    """A column of the outcome with the user's names for goods, items, partners and actions.
+    """One field of the outcome, such as the allocation, for all agents. It uses the user's names for goods,
+    items, partners and actions.
 
     Attributes:
         name: the column's title.
@@ -128,7 +131,7 @@ class NamedColumn:
 
     @property
     def numeric(self) -> bool:
-        """Whether all cells are numbers or None."""
+        """Whether all values in this column of the outcome table are numbers or None."""
         return all(
             isinstance(x, int | float | None) for cells in self.entries.values() for x in cells.values()
         )

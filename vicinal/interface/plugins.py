@@ -163,8 +163,11 @@ def environment(kind: str) -> Environment:
 
 
 def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> None:
-    """Fill in a plugin's name and the model of its scenario section, unless it declares them. The name
-    defaults to the one that it was looked up by, and the model is derived from its annotated attributes.
+    """Give a plugin a default name and a default pydantic model for its scenario settings, unless it declares
+    its own.
+
+    The default name is the one used to look the plugin up. The model is derived from the plugin's annotated
+    attributes.
     """
     from vicinal.interface.section import _derive_section
 

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 _ALLOCATE = ("goods.agent:allocate", "goods.free_play:allocate_freely")
 _NETWORK = ("network.agent.protocol:network", None)
-# Mechanism name -> (synchronous protocol, asynchronous protocol). Other mechanisms name their protocol under
-# the key ``life`` of their public rules. The ones listed here cannot gain that key, because agents' saved
-# recovery state holds a hash of the rules.
+# The (synchronous, asynchronous) protocols of the mechanisms whose public rules do not name a protocol. Other
+# mechanisms name theirs under the key ``life``. Adding that key here would change the hash of the rules, and
+# so invalidate agents' saved recovery state.
 _LIVES: Mapping[str, tuple[str, str | None]] = {
     "private-goods": _ALLOCATE,
     "public-goods": _ALLOCATE,
@@ -46,8 +46,8 @@ _TOGETHER: Mapping[str, str] = {
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
 }
-# These protocols start by counting the agents. In that phase, a group of agents in one process sends the ids
-# of all agents.
+# The protocols whose message size bound must allow for a list of all agents' ids. Each process sends that
+# list while these protocols count the agents at the start.
 _COUNTED = ("consensus.agent:consensus", "trading.agent:trading")
 
 

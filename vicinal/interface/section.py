@@ -28,8 +28,10 @@ class Section(BaseModel):
 
 
 def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
-    """Resolve the rest of a pydantic error location inside a value of type ``kind``. Return the scenario keys
-    and the model of the innermost TOML table, or None for the model if the path enters no table.
+    """Convert the remaining part of a pydantic error location, inside a value of type ``kind``, into scenario
+    keys.
+
+    Return the keys and the model of the innermost TOML table. The model is None if the path enters no table.
     """
     if not rest:
         return rest, None

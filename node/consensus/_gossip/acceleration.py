@@ -17,16 +17,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 FIRST_GUESS = 0.5
-# An eigenvalue estimate is evaluated once it predicts that disagreement has shrunk by cosh(LEAST_DECAY).
+# How long to wait before testing an eigenvalue estimate against the observed convergence: until the estimate
+# predicts that the differences between agents have shrunk by the factor cosh(LEAST_DECAY).
 LEAST_DECAY = 3.0
 # An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
 ACCEPTED = 0.7
-# One update of the eigenvalue estimate rho shrinks the gap 1 - rho by at most this factor.
+# A limit on each update of the eigenvalue estimate: its distance from 1 shrinks by at most this factor.
 LARGEST_STEP = 16.0
-# A safety factor on the estimated spectral gap 1 - rho. Underestimating the eigenvalue rho slows convergence
-# more than overestimating it.
+# A safety factor that moves each new eigenvalue estimate closer to 1, by multiplying its distance from 1. Too
+# high an estimate slows convergence less than too low a one.
 MARGIN = 0.8
-# If the agents' probe numbers (test values averaged with the data) differ by less, the cause may be rounding.
+# The smallest difference between agents' values that is used to estimate the eigenvalue. Smaller differences
+# are ignored because they may be rounding errors.
 NOISE = 1e-12
 
 
@@ -47,8 +49,11 @@ class Chebyshev:
         return result
 
     def observe(self, spread: float, age: int) -> None:
-        """Update the eigenvalue estimate from the observed convergence. ``spread`` is the range, ``age``
-        rounds ago, of the random test numbers that the agents average along with their data.
+        """Update the estimate of the weight matrix's second eigenvalue from the observed speed of
+        convergence.
+
+        To measure that speed, the agents average random test numbers along with their data. ``spread`` is the
+        range that those numbers had ``age`` rounds ago.
         """
         steps = self._steps - age
         if not steps:

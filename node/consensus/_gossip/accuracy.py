@@ -27,8 +27,11 @@ ROUNDING = 1e-10
 
 
 def enclose(values: Vector | None) -> Vector | None:
-    """Stack ``values`` and ``-values``, so that one elementwise maximum over agents gives both ends of the
-    range. Return None for an agent without values, which prevents stopping.
+    """Return the range that contains only one agent's ``values``, ready to be merged with other agents'
+    ranges.
+
+    The range stacks ``values`` and ``-values``, so that one elementwise maximum gives both of its ends. It is
+    None if the agent has no values, which keeps the agents from stopping.
     """
     return None if values is None else np.array((values, -values))
 
@@ -44,7 +47,9 @@ def merge(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
 
 def flood_range(config: AgentConfig, values: Vector, diameter: int) -> Generator[Say, Heard, Any]:
     """Find the minimum and maximum over all agents of each input coordinate, by flooding for ``diameter``
-    rounds. The last column of the result holds the range of the agents' weights.
+    rounds.
+
+    Each agent's averaging weight is treated as an extra, last coordinate.
     """
     bounds = enclose(np.append(values, config.private.get("weight", 1.0)))
     accepts = array_of(2, len(values) + 1)
@@ -96,8 +101,8 @@ class SpreadTest:
         self._tolerance = scale.tolerance
         period = len(config.rules.get("graphs", ()))
         self._patience = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
-        # Limit the wait on a periodic sequence of graphs. A sequence that connected all agents at the start
-        # may no longer do so after an agent has left.
+        # If the run cycles through a list of graphs, limit how long to wait for convergence. After an agent
+        # has left, those graphs may no longer connect all agents.
         self._limit = self._patience * agents if period else math.inf
         self.state: tuple[int, float, int, bool, str | None]
         self.state = state or (0, sys.float_info.max, 0, False, None)
@@ -108,8 +113,10 @@ class SpreadTest:
         return self.state[3] or self.state[4] is not None
 
     def decide(self, bounds: Vector | None) -> None:
-        """Decide whether averaging has converged or stalled. ``bounds`` is the range that all agents'
-        estimates had when the flooding that just finished began.
+        """Decide whether averaging has converged or stalled, given the range ``bounds`` of all agents'
+        estimates.
+
+        The range describes the estimates at the start of the latest flooding.
         """
         if self.ended:
             return

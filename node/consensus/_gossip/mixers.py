@@ -1,5 +1,7 @@
-"""Linear averaging iterations on an agent's mass vector, which holds its weighted values and its weight. In
-synchronous rounds, each iteration conserves the sum of these vectors over all agents.
+"""The update rules by which agents average arrays: push-sum, Metropolis averaging and flow updating.
+
+Each rule is linear in the agent's mass vector, which holds its weighted values and its weight. In synchronous
+rounds, the sum of these vectors over all agents is conserved.
 
 Arrays are never modified in place, because lockstep runs deliver them by reference.
 """
@@ -115,8 +117,10 @@ class Metropolis(Mixer):
 
 
 class FlowUpdating(Mixer):
-    """Averaging by flow updating. For each neighbour, the agent keeps the flow to it, the neighbour's latest
-    average, and the step number at which the neighbour sent that average.
+    """Averaging by flow updating, in which an agent tracks the net value (the flow) that it has transferred
+    to each neighbour.
+
+    The agent also keeps each neighbour's latest average, and the step at which that average was sent.
 
     The two ends of a link disagree on its flow while they converge. ``mass`` uses the mean of both views,
     which makes its sum over all agents exact in every round.

@@ -67,7 +67,9 @@ class Learning(Protocol):
 
 
 class Cournot:
-    """Best response to the most recent messages: m_n = beta(m_{n-1}), thesis section 5.
+    """Learning dynamics in which an agent best-responds to its neighbours' most recent messages.
+
+    With the best-response map beta, the messages of round n are m_n = beta(m_{n-1}) (thesis section 5).
 
     An adaptive best-response dynamic with a past of one round; nothing needs to be remembered. Nothing is
     averaged, so it is the same rule for every utility.
@@ -106,7 +108,8 @@ class _HistoryDynamics:
 
 
 class Exponential(_HistoryDynamics):
-    """Best response to an exponentially weighted average of past messages, thesis (4.31).
+    """Learning dynamics in which an agent best-responds to an exponentially weighted average of past messages
+    (thesis equation 4.31).
 
     m_n = beta((m_{n-1} + r_{n-1}) / 2) with r_n = (m_n + r_{n-1}) / 2 and r_0 = m_0. The newest message has
     weight 3/4, the previous one 1/8, then 1/16 and so on. The dynamics are adaptive: the weight of old
@@ -115,7 +118,9 @@ class Exponential(_HistoryDynamics):
     """
 
     def update(self, said: Mapping[AgentId, Matrix]) -> Mapping[AgentId, Matrix]:
-        """Update each sender's average r with its message m, and return (m + r) / 2."""
+        """Update each sender's running average, and predict its next message as the midpoint of that average
+        and its newest message.
+        """
         self._newest = said
         self._kept = {j: 0.5 * (m + self._kept.get(j, m)) for j, m in said.items()}
         return {j: 0.5 * (m + self._kept[j]) for j, m in said.items()}

@@ -1,4 +1,6 @@
-"""Strategies by which agents deviate from a mechanism. Each has one parameter, its size."""
+"""Strategies by which agents deviate from a mechanism. Each has one parameter, ``size``, which sets how far
+the agent deviates.
+"""
 
 from __future__ import annotations
 

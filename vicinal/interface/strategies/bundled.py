@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Scale(Strategy):
-    """Misreport the utility as ``size`` times its true value; size > 0, honest at 1."""
+    """Report ``size`` times the agent's true utility. The size must be positive, and 1 is honest."""
 
     honest = 1.0
     sizes = (0.4, 0.55, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
@@ -24,12 +24,12 @@ class Scale(Strategy):
         super().__init__(positive(size), seed)
 
     def lie(self, public: bool) -> Lie:
-        """Report the utility size * v(x)."""
+        """Report the agent's true utility multiplied by ``size``."""
         return Lie(scale=self.size)
 
 
 class Shift(Strategy):
-    """Misreport every unit as worth ``size`` more, in money; honest at 0.
+    """Overstate the value of each unit of a good by ``size``, in money. A size of 0 is honest.
 
     A negative size gives the classic free rider, which understates its value for a public good.
     """
@@ -38,12 +38,14 @@ class Shift(Strategy):
     sizes = (-4.0, -2.0, -1.0, -0.5, -0.25, 0.0, 0.25, 0.5, 1.0, 2.0, 4.0)
 
     def lie(self, public: bool) -> Lie:
-        """Report the utility v(x) + size * sum(x)."""
+        """Report the agent's true utility plus ``size`` for each unit that it receives."""
         return Lie(shift=self.size)
 
 
 class Exaggerate(Strategy):
-    """Request ``size`` times the honest amounts; size >= 0, honest at 1. A size below 1 hides demand."""
+    """Request ``size`` times as much of each good as an honest agent would.
+    The size must be at least 0. A size of 1 is honest, and a smaller one hides demand.
+    """
 
     honest = 1.0
     sizes = (0.4, 0.55, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
@@ -54,12 +56,12 @@ class Exaggerate(Strategy):
         super().__init__(size, seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """Multiply the honest amounts by the size."""
+        """Return ``size`` times the quantities that an honest agent would request."""
         return self.size * wanted
 
 
 class Constant(Strategy):
-    """Request ``size`` units of every good at any price. No size is honest in general."""
+    """Request ``size`` units of every good at any price. In general, this is dishonest at every size."""
 
     sizes = (0.0, 0.25, 0.5, 0.75, 1.0, 1.25, 1.5, 2.0)
 
@@ -69,7 +71,8 @@ class Constant(Strategy):
 
 
 class FreeRide(Strategy):
-    """Shift the fraction ``size`` of the cost to the other agents; size from 0 to 1, honest at 0.
+    """Shift the fraction ``size`` of the agent's cost to the other agents.
+    The size ranges from 0 (honest) to 1.
 
     For a public good, understate its value by that fraction. Otherwise request the honest amounts, but
     withhold that fraction of the relayed proxies and sums, or of the quoted prices that others pay.
@@ -82,16 +85,21 @@ class FreeRide(Strategy):
         super().__init__(share(size), seed)
 
     def lie(self, public: bool) -> Lie:
-        """Report (1 - size) * v(x) for a public good, and the truth otherwise."""
+        """Understate the agent's utility for a public good by the fraction ``size``. For other goods, report
+        the true utility.
+        """
         return Lie(scale=1.0 - self.size) if public else Lie()
 
     def repeat(self, owed: Matrix, seen: StrategyContext) -> Matrix:
-        """Relay only the fraction 1 - size of each value, unless the good is public."""
+        """Reduce each value that the agent relays to its neighbours by the fraction ``size``. For a public
+        good, relay the values unchanged.
+        """
         return owed if seen.public else (1.0 - self.size) * owed
 
 
 class PriceTake(Strategy):
-    """Move the fraction ``size`` from the best response to the price taker's demand; 0 to 1, honest at 0.
+    """Request goods as if the agent's request had no effect on their prices.
+    ``size`` ranges from 0 (the honest best response) to 1 (pure price taking).
 
     This changes nothing for private goods, where an agent's price does not depend on its own message, or for
     network mechanisms, whose agents are already price takers.
@@ -104,7 +112,7 @@ class PriceTake(Strategy):
         super().__init__(share(size), seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """Interpolate between the honest amounts and argmax v(x) - p.x."""
+        """Interpolate between the honest request and the agent's demand if it took the price as fixed."""
         if not hasattr(seen.utility, "demand"):
             return wanted
         taken: Vector = seen.utility.demand(seen.price)
@@ -112,7 +120,10 @@ class PriceTake(Strategy):
 
 
 class Randomise(Strategy):
-    """Multiply the honest amounts by exp(``size`` z) for a normal random z; size >= 0, honest at 0.
+    """Multiply the agent's honest request for each good by log-normal noise.
+    ``size`` is the standard deviation of the noise's logarithm, and 0 is honest.
+
+    The multiplier is exp(``size`` z) for a standard normal z.
 
     A new z is sampled in every round, so the run does not converge.
     """
@@ -127,5 +138,5 @@ class Randomise(Strategy):
         super().__init__(size, seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """Multiply the honest amount of each good by an independent random factor."""
+        """Multiply the agent's honest request for each good by an independent random number."""
         return wanted * np.exp(self.size * self.rng(seen).normal(size=wanted.shape))

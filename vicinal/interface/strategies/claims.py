@@ -1,4 +1,7 @@
-"""The false utility of a misreporting agent: scale * v(x) + shift * sum(x), where v is its true utility."""
+"""The false utility function that a misreporting agent acts on.
+
+For an allocation x and the true utility v, it is scale * v(x) + shift * sum(x).
+"""
 
 from __future__ import annotations
 
@@ -33,26 +36,28 @@ class ReportedUtility:
 
     @property
     def separable(self) -> bool:
-        """Whether the true utility is separable."""
+        """Whether the agent's true utility is a sum over single goods."""
         return self.true.separable
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The curvature bounds of the true utility, multiplied by the scale."""
+        """The curvature bounds of the reported utility: the true bounds times the misreport's ``scale``."""
         lowest, highest = self.true.curvature
         return self.lie.scale * lowest, self.lie.scale * highest
 
     def value(self, x: Vector) -> float:
-        """Return scale * v(x) + shift * sum(x)."""
+        """Return the utility that the agent claims to get from the allocation x."""
         return self.lie.scale * self.true.value(x) + self.lie.shift * math.fsum(x.tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """Return scale * grad v(x) + shift."""
+        """Return the marginal utility that the agent claims for each good at the allocation x."""
         return self.lie.scale * self.true.gradient(x) + self.lie.shift
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the amounts x that maximise the reported utility minus the cost at price p and a quadratic
-        penalty: scale v(x) + shift.x - p.x - ridge x^2/2.
+        """Return the allocation that the agent would prefer at this price if its reported utility were true.
+
+        This is the x that maximises scale v(x) + shift.x - p.x - ridge x^2/2, for the true utility v and the
+        price p.
 
         This is the true demand at the price (p - shift)/scale with the ridge divided by the scale.
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Lie:
-    """A misreport that replaces the true utility v(x) with scale v(x) + shift.x.
+    """A misreport that multiplies an agent's true utility by ``scale`` and adds ``shift`` per unit received.
 
     Attributes:
         scale: a factor >= 0. Zero claims indifference, which has a best response only for a public good.
@@ -102,7 +102,8 @@ class Strategy:
         return Lie()
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """Return the amounts to request, shape (K,), given the amounts that an honest agent would request.
+        """Return the quantity of each good to request, given the quantities that an honest agent would
+        request.
 
         ``wanted`` is the best response or, for network mechanisms, the demand at the current price.
         """
