@@ -20,8 +20,9 @@ _ROUNDING = 1e-9
 
 
 class ExpectedField(NamedTuple):
-    """The expected value of one field in an agent's result. A float's error is measured relative to the
-    larger of its expected magnitude and ``scale``.
+    """The expected value of one field in an agent's result.
+
+    A float's error is measured relative to the larger of its expected magnitude and ``scale``.
     """
 
     agent: str

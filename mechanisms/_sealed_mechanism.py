@@ -49,7 +49,7 @@ class SealedMechanism(DirectMechanism[T]):
     def _exchange(
         self, name: str, value: object, routes: Routes, accepts: Callable[[Any], bool]
     ) -> Generator[Say, Heard, Mapping[str, Any]]:
-        """Commit to a value, reveal it, and return all agents' values by ascending id."""
+        """Exchange one value per agent by commit and reveal, and return all values in order of agent id."""
         config = self._agent_config
         secret, context = config.private["secret"], config.context(name)
         opened = yield from sealed(

@@ -51,10 +51,12 @@ def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
         return 0
     rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
     if applies(rules, private):
-        # Long vectors are split into blocks, and the range of the inputs is flooded once per block.
+        # Agents find the smallest and largest input by flooding. Long vectors are split into blocks, and each
+        # block takes its own flood.
         return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)
     if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
-        # These rounds flood the smallest degree (trimmed averaging), or else the range of the inputs.
+        # Count the rounds of one more flood. It finds the smallest node degree for trimmed averaging, and the
+        # range of the inputs for the other algorithms.
         rounds += diameter
     return rounds + 1 if rules["primitive"] == "metropolis" else rounds
 

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
 # These consensus algorithms need edges in both directions and give wrong results on directed graphs.
 UNDIRECTED = ("metropolis", "flow", "tree", "set")
-# A diameter given in the scenario is verified before the run for up to this many agents, which takes about a
-# second. On larger graphs only the agents verify it, during the run.
+# The maximum number of agents for which a diameter stated in the scenario is verified before the run. That
+# takes about a second. On larger graphs, the agents verify the diameter during the run.
 MOST_MEASURED = 2000
 
 
@@ -204,8 +204,8 @@ def contract(spec: Scenario) -> dict[str, Any]:
     extra |= {key: value for key in ("accelerate", *SCHEDULE_KEYS) if (value := getattr(mechanism, key))}
     if mechanism.pairwise or mechanism.edge_probability:
         extra["seed"] = spec.seed
-    # Asynchronous agents may route around a silent edge, except with a time-varying graph, which may need
-    # that edge to stay connected.
+    # Let asynchronous agents bypass an edge that has stopped delivering messages. Time-varying graphs are
+    # excluded, because they may need that edge to stay connected.
     if _converges(spec) and spec.synchrony.mode == "free" and not mechanism.graphs:
         extra["bypass"] = True
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
@@ -222,8 +222,9 @@ def contract(spec: Scenario) -> dict[str, Any]:
 
 
 def _converges(spec: Scenario) -> bool:
-    """Return whether the scenario runs an averaging algorithm that stops at a tolerance. Always return False
-    for a scenario that uses version 1 of the default settings.
+    """Return whether the scenario runs an averaging algorithm that stops at a tolerance.
+
+    The result is always False for a scenario that uses version 1 of the default settings.
     """
     primitive = spec.mechanism.primitive if spec.mechanism.name == "consensus" else None
     return spec.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
@@ -261,7 +262,8 @@ class PrivateValues(Environment):
         sections = {"environment": {"kind": self.kind, "values": values}}
         if spec.environment.weights:
             sections["environment"]["weights"] = spec.environment.weights
-        # Omit the default tolerance: an explicit one would be read back as absolute.
+        # Do not write out the default tolerance. It is relative, but a tolerance written in a scenario is
+        # read as absolute.
         if environment._has_relative_tolerance(spec):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
         return sections

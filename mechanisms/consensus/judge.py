@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 PARTS = 8
 # The consensus algorithms whose estimates are convex combinations of the inputs in every round.
 CONVEX = ("ratio", "metropolis", "trimmed")
-# Allowed rounding error of a convex combination, relative to the largest input.
+# The rounding error by which an estimate may leave the range of the inputs, relative to the largest input.
 ROUNDING = 1e-12
 
 
@@ -184,7 +184,9 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield checks that the agents' values are as accurate and as equal as their algorithm guarantees."""
+    """Yield checks that the agents' values are correct and agree with each other, within the algorithm's
+    guarantees.
+    """
     group, loose = f"{found.primitive} compared with the exact value", bool(found.inputs_in)
     value = "an agent has no value" if found.error is None else f"{found.error:.1e}"
     promised = "must be exact" if not found.tolerance else f"tolerance {found.tolerance:.1e}"

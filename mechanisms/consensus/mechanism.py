@@ -92,7 +92,9 @@ class Consensus(Mechanism):
         return True
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add ``play_rounds``, which older results stored only as ``primitive_rounds``."""
+        """Upgrade an older stored result by copying its round count from ``primitive_rounds`` to
+        ``play_rounds``.
+        """
         return {"play_rounds": found["primitive_rounds"], **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
@@ -112,8 +114,10 @@ class Consensus(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the exact value that the agents should reach, for display. Return None for trimmed
-        averaging, and for the diameter, which has not been computed at this point.
+        """Return the exact value that the agents should reach, for display, or None if it is not known.
+
+        It is not known for trimmed averaging, nor for the diameter, which has not been computed at this
+        point.
         """
         from vicinal.mechanisms.consensus.judge import _problem
 

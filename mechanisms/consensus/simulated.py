@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # Allowance for the rounding error that estimates accumulate over a few hundred rounds.
 ROUNDING = 1e-9
-# The allowed error in the mass balance of ratio consensus, relative to the size of the summed terms.
+# The tolerance for checking that ratio consensus conserves mass, relative to the size of the summed terms.
 BALANCED = 1e-9
 
 
@@ -134,8 +134,8 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     else:
         mean, limit = math.fsum(values) / len(values), _tolerance(dict(rules), min(values), max(values))
         rounding = ROUNDING * 0.5 * (max(values) - min(values))
-        # Chebyshev acceleration and flow updating are not monotone. Estimates that were within the tolerance
-        # when tested may be slightly further apart when the agents stop.
+        # Allow a larger error for Chebyshev acceleration and flow updating, which do not converge
+        # monotonically. Their estimates may drift apart between passing the convergence test and stopping.
         slack = (
             1.0 if primitive == "ratio" or (rules.get("rho") is None and primitive == "metropolis") else 4.0
         )
@@ -167,7 +167,7 @@ def balance(part: AgentConfig, say: Say) -> str | None:
 
 
 def _unwrap(part: AgentConfig, say: Say) -> Say | None:
-    """Return the consensus message without the wrapper that is added for bypassing silent edges.
+    """Return the consensus message inside the wrapper that agents add in order to bypass unresponsive edges.
 
     Return None unless the message belongs to a scalar protocol that runs on the whole graph.
     """

@@ -33,7 +33,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
     units, (squares, (scales, agents)) = yield from agree_on_units(
         task, weights * weights, np.array([program.use_scale, 1.0])
     )
-    # A soft task minimises the excess over the limits, so its objective is in units of load, not money.
+    # If ``task.soft`` is set, the objective is the excess over the limits and not the cost. Scale it in units
+    # of load instead of money.
     if task.soft:
         units = replace(
             units, money=largest(units.size) / agents, least_turnover=float(units.size.min()) / agents
@@ -114,7 +115,7 @@ class _Splitting:
         program, self.penalty = self.task.program, penalty
         square = program.P + penalty * self.member.sum() * program.U.T @ program.U
         self.minimise = prepare(program, square / self.units.money)
-        # Each entry holds one iteration's next ``state``, its residual and its next ``total``.
+        # The history for Anderson acceleration: each iteration's next ``state``, residual and next ``total``.
         self.history: list[Array] = []
 
     def _scaled_price(self) -> Array:

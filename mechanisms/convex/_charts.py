@@ -14,9 +14,10 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.runner.judge.result import Result
 
-# At most this many limits are drawn. A chart with more agents than this groups them by kind of device.
+# The maximum number of limits that get a chart, and of agents drawn separately in one chart. If there are
+# more agents, they are grouped by kind of device.
 _MOST = 6
-_FAR = 3.0  # A limit's bound is not drawn if it exceeds this multiple of the chart's highest stacked use.
+_FAR = 3.0  # A chart omits a limit's bound if the bound exceeds this multiple of the peak power use shown.
 
 
 def list_charts(game: Game, found: Result) -> list[PeriodChart]:

@@ -38,8 +38,8 @@ class Variables:
         return largest(-direction.s / self.s, -direction.m / self.m)
 
     def product_terms(self, direction: Direction) -> Array:
-        """Return the coefficients of t and t^2 in sum(slack * multiplier) after a step t along
-        ``direction``.
+        """Return how the complementarity gap, sum(slack * multiplier), depends on the step length t along
+        ``direction``: the coefficients of t and t^2.
         """
         return np.array(
             [(self.s * direction.m + self.m * direction.s).sum(), (direction.s * direction.m).sum()]
@@ -86,8 +86,10 @@ class PrivateVariables(Variables):
         np.fill_diagonal(self.matrix, np.concatenate(diagonal))
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
-        """Return the right-hand side of the Newton system for changing the products slack * multiplier by
-        ``target``. If ``residuals`` is true, the step also removes the KKT residuals.
+        """Return the right-hand side of this agent's Newton system.
+
+        ``target`` is the desired change of the products slack * multiplier. If ``residuals`` is true, the
+        step also removes the KKT residuals.
         """
         change = target + residuals * self.m * self._below
         dual = residuals * self._dual + (change / self.s)[self._bound] @ self._bounds
@@ -130,8 +132,11 @@ class SharedVariables(Variables):
         return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
 
     def _fold(self, values: Array, sign: float = -1.0) -> Array:
-        """Add ``sign`` times the second half of ``values`` (for the excess over each bound) to the first half
-        (for each bound's slack). If bounds cannot be exceeded, return ``values`` unchanged.
+        """Combine the two entries that ``values`` has for each soft bound (one that may be exceeded) into
+        one.
+
+        The result is the first half (slacks) plus ``sign`` times the second half (excesses). With hard
+        bounds, ``values`` is returned unchanged.
         """
         return values[: self._sides] + sign * values[self._sides :] if self._soft else values
 
@@ -151,9 +156,7 @@ class SharedVariables(Variables):
         return largest(np.abs(self._equal) / size, (self._below - self.s[: self._sides]) / size[self._row])
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
-        """Return the shared limits' part of the right-hand side of the Newton system for the price
-        changes.
-        """
+        """Return what the shared limits contribute to the right-hand side of the Newton system for prices."""
         pull = self._ratio * (residuals * self._below + self._fold(target / self.m))
         return np.asarray(self.slope * self._sum_by_row(self._sign * pull) + residuals * self._equal)
 

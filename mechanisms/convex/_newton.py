@@ -24,7 +24,8 @@ _MAX_STEPS = 80
 # The relative duality gap that iterations aim for. It is also the tolerance when minimising the excess over
 # the limits.
 _FINE_GAP = 1e-9
-# Scaled prices above the first value suggest infeasibility. Prices above the second end any search.
+# Thresholds on the scaled prices, which grow without bound if the problem is infeasible. The search gives up
+# at _DIVERGED, or already at _SUSPICIOUS if ``task.suspicious`` is set.
 _SUSPICIOUS, _DIVERGED = 1e5, 1e15
 
 
@@ -58,7 +59,7 @@ class _InteriorPoint:
         self.task, self.units = task, units
         program, limits = task.program, task.limits
         periods, members = len(program.u), np.maximum(overlap.diagonal(), 1)
-        # Each limit's unit is the mean magnitude of the loads of the agents that are subject to it.
+        # Scale each shared limit by the average load magnitude of the agents that are subject to it.
         self.unit = units.size / members[:, None]
         self.row_size = np.repeat(members, periods)
         self.money = float(self.unit.min()) if task.soft else units.money
@@ -93,7 +94,10 @@ class _InteriorPoint:
         return np.asarray(-(self.response @ self._own_price(move)[self.active]))
 
     def predict(self, step: int) -> Generator[Wave, Reply, Solution]:
-        """Bid a linear demand curve, receive the price change that clears all bids, and test convergence."""
+        """Run the predictor step of the interior-point method, and test for convergence.
+
+        The agent bids a linear demand curve, and receives the price change that clears all bids.
+        """
         own, rows, task = self.own, self.rows, self.task
         price, use = self._own_price(rows.free), own.program.use(own.z)
         own.linearise(price)
@@ -136,8 +140,8 @@ class _InteriorPoint:
         )
 
     def _clear_bids(self, sums: list[Array]) -> list[Array]:
-        """Assemble the Newton system for the price changes from the summed bids, and solve it. Only the root
-        of the spanning tree calls this.
+        """Assemble the Newton system for the price changes from the sum of the agents' demand curves, and
+        solve it. Only the root of the spanning tree calls this.
         """
         load, totals, change, slopes = sums
         rows, (limits, periods) = self.rows, self.task.limits.lower.shape

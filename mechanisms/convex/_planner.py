@@ -71,7 +71,8 @@ class Planner:
         return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
 
     def least_outlay(self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0) -> float:
-        """Return the cost plus tax of an agent's best response to prices, or NaN if the solver fails.
+        """Return an agent's total expense (cost plus tax) when it responds optimally to ``price``, or NaN if
+        the solver fails.
 
         The agent optimises its cost times ``claimed``, and bears its cost times ``true``.
         """

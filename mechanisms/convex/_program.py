@@ -24,7 +24,9 @@ def series(value: Any, length: int) -> Array:
 
 @dataclass(frozen=True)
 class Program:
-    """Minimise z'Pz/2 + q.z + r subject to A z = b and G z <= h. The use per period is U z + u.
+    """One agent's convex program in matrix form, over its vector of decision variables z.
+
+    It minimises z'Pz/2 + q.z + r subject to A z = b and G z <= h. The resource use per period is U z + u.
 
     The last rows of h - G z lie in ``cones`` instead: ("second-order", size) or ("exponential", 3).
     """
@@ -54,7 +56,9 @@ class Program:
 
     @property
     def linear_rows(self) -> int:
-        """The number of rows of G z <= h that are linear inequalities, as opposed to cone constraints."""
+        """The number of linear inequality constraints. The remaining rows of ``G`` belong to cone
+        constraints.
+        """
         return len(self.h) - sum(size for _, size in self.cones)
 
     @property
@@ -84,7 +88,8 @@ class Program:
         if self.cones:  # all constraint rows of one cone must be scaled by the same factor
             entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
         unit, fitted = np.ones(n + 1), entries > 0
-        # Fit the units twice. The second fit ignores coefficients that are tiny within their constraint.
+        # Fit the scale factors twice. The second fit ignores coefficients that are tiny within their
+        # constraint.
         for _ in range(2):
             pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
             mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]

@@ -16,8 +16,8 @@ from vicinal.node.consensus._waves import Reply, Wave
 FEASIBLE = 1e-9
 # If the actual loads are below this fraction of their estimated magnitude, the problem is rescaled.
 OVERSIZED = 1e-2
-# Tolerances are relative to the turnover (costs plus payments). The turnover counts as at least this fraction
-# of the smallest cost scale of any agent.
+# A lower bound on the turnover (costs plus payments), as a fraction of the smallest cost scale of any agent.
+# Tolerances are relative to the turnover, so this bound keeps them above zero.
 LEAST_TURNOVER = 1e-3
 
 
@@ -49,14 +49,14 @@ class Limits:
         return np.asarray(load - np.clip(load, self.lower, self.upper))
 
     def worth(self, price: Array) -> Array:
-        """Return each price times its limit's bound: the upper bound if the price is positive, else the
-        lower.
+        """Return the monetary value of each limit, which is its price times its bound. A positive price
+        applies to the upper bound, and a negative price to the lower bound.
         """
         return np.asarray(price * np.where(price > 0, self.upper, np.where(price < 0, self.lower, 0.0)))
 
     def clip_prices(self, price: Array) -> Array:
-        """Return the prices, with 0 for a positive price on a limit that has no upper bound and for a
-        negative price on a limit that has no lower bound.
+        """Return the prices with invalid signs replaced by 0. A price may be positive only if its limit has
+        an upper bound, and negative only if its limit has a lower bound.
         """
         return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
 
@@ -101,7 +101,8 @@ class Task:
 
 @dataclass(frozen=True)
 class Solution:
-    """One agent's iterate of the price search. Only ``z`` and ``verified`` differ between agents.
+    """One agent's state in the price search. All agents hold the same values, except for the schedule ``z``
+    and the flag ``verified``.
 
     Attributes:
         z: the agent's variables.
@@ -141,13 +142,15 @@ class Units:
 
 
 Search = Generator[Wave, Reply, Solution]
-# A rule is a price search. It yields a Wave to aggregate over all agents, and its state after each step.
+# The type of a price search algorithm. The generator yields a Wave to request a sum over all agents, and a
+# Solution after each iteration.
 Rule = Callable[[Task], Generator[Wave | Solution, Any, None]]
 
 
 def measure_units(task: Task) -> tuple[list[Array], list[float]]:
-    """Return one agent's scales of load and cost. ``derive_units`` needs the first list summed over all
-    agents, and the second maximised.
+    """Return one agent's contribution to the common scales of load and cost, as two lists.
+
+    ``derive_units`` needs the first list summed over all agents, and the second maximised.
     """
     program, weights = task.program, np.abs(task.coefficients)
     cost, resolution = program.cost_scale, largest(weights) * program.resolution
@@ -176,8 +179,9 @@ def agree_on_units(task: Task, *extra: Array) -> Generator[Wave, Reply, tuple[Un
 
 
 def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
-    """Return upper bounds on the units of an agent's variables, for rescaling its program. The bounds shrink
-    the magnitude of the agent's use to ``used``, the actual total load.
+    """Return upper bounds on the scale factors of an agent's variables, for rescaling its program.
+
+    The bounds shrink the magnitude of the agent's use to ``used``, the actual total load.
     """
     own = largest(np.abs(scaled.coefficients)) * largest(np.abs(scaled.program.U).sum(1))
     return np.asarray(np.maximum(np.abs(z), unit * used / max(own, used)))
@@ -234,7 +238,9 @@ def _attempt(rule: Rule, task: Task) -> Search:
 
 
 def solve_linear(matrix: Array, right: Array) -> Array:
-    """Solve a linear system. A singular system gives NaN, which all agents detect in their next joint sum."""
+    """Solve a linear system, or return NaN if it is singular. The NaN spreads through the next sum over all
+    agents, so every agent detects the failure.
+    """
     try:
         return np.linalg.solve(matrix, right)
     except np.linalg.LinAlgError:

@@ -58,8 +58,9 @@ def prepare_conic(square: Any, rows: Any, right: Array, cones: list[Any]) -> Cal
 
 
 def prepare(program: Program, square: Array) -> Callable[[Array], Minimum]:
-    """Return a function that takes a vector q and minimises z' square z / 2 + q.z under the program's
-    constraints.
+    """Return a solver for quadratic objectives under the program's constraints.
+
+    The solver takes a linear cost vector q, and finds the z that minimises z' square z / 2 + q.z.
     """
     rows, right = np.vstack([program.A, program.G]), np.concatenate([program.b, program.h])
     return prepare_conic(np.triu(square), rows, right, list_cones(program))

@@ -78,7 +78,9 @@ def check_agents(key: str, names: Iterable[str], agents: Collection[str]) -> Non
 
 
 def read_members(table: Table, agents: Collection[str]) -> dict[str, float]:
-    """Validate a shared limit, and return agent -> coefficient for the agents with a nonzero weight in it."""
+    """Validate a shared limit, and return the coefficient of each agent in it. Zero coefficients
+    are omitted.
+    """
     limit = table.values
     if not limit.keys() & {"upper", "lower", "equal"}:
         raise invalid(table.key, "has no bound", "upper, lower or equal")

@@ -188,8 +188,8 @@ def _settle(
     for start in range(0, len(row), batch):
         goods = slice(start, start + batch)
         weight = np.full(len(row[goods]), 1 / tree.agents)
-        # This object stands in for both the utility and the parameters of ``AnchoredContract``, which needs
-        # only these attributes to compute the tax.
+        # ``AnchoredContract`` expects a utility function and a parameter object, but reads only these
+        # attributes to compute the tax. One stub therefore serves as both.
         terms: Any = SimpleNamespace(
             goods=len(weight),
             weight=weight,

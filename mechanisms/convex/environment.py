@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
-# The largest value of limits x periods for the "newton" search, in which one agent solves a dense linear
-# system of that size.
+# The maximum number of prices (limits times periods) for the "newton" search, in which one agent solves a
+# dense linear system of that size.
 _NEWTON_ROWS = 2000
 
 
@@ -90,7 +90,9 @@ class Convex(Environment):
         )
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the agent's value for using ``amounts`` per period: minus its least cost of doing so."""
+        """Return the agent's utility of consuming ``amounts`` in each period, which is minus the lowest cost
+        at which its device can do so.
+        """
         from vicinal.mechanisms.convex._planner import price_use
 
         return -price_use(build_program(own), np.array(amounts))

@@ -72,7 +72,7 @@ class ConvexDevice(Section):
 
 
 class ConvexLimit(Section):
-    """A bound on a weighted sum of the agents' uses, in every period."""
+    """A shared limit, which bounds a weighted sum of the agents' resource use in every period."""
 
     upper: _Profile | None = _optional(_PROFILE)
     lower: _Profile | None = _optional(_PROFILE)

@@ -21,23 +21,24 @@ if TYPE_CHECKING:
 
 # ``_level`` returns this for a link that cannot fill any further, because all its users' shares are final.
 UNLIMITED = sys.float_info.max
-# Links count as full in the same stage if the shares at which they fill differ by less than this fraction.
+# The relative tolerance for ties in progressive filling. Links that fill at dominant shares this close
+# together count as full in the same stage.
 TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
-# Each entry holds a link, the fraction of it used per unit of dominant share, and the agent's final dominant
-# share once that is known.
+# An agent's message about the links that it needs. Each entry holds a link, the fraction of that link used
+# per unit of dominant share, and the agent's final dominant share once that is known.
 _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
 
 
 def fill(
     part: AgentConfig, wanted: Mapping[str, str], agents: int, diameter: int
 ) -> Generator[Say, Heard, tuple[float, int]]:
-    """Run progressive filling, and return this agent's number of jobs and the rounds taken.
+    """Run progressive filling, and return the number of jobs allocated to this agent and the rounds taken.
 
-    Each stage takes D + 2 rounds, as does a final stage that detects the end.
+    Each stage takes ``diameter + 2`` rounds, as does a final stage that detects the end.
 
     Args:
-        wanted: link -> its holder, for the links that this agent reports.
+        wanted: the agent that manages each of the links that this agent claims to need.
         agents, diameter: the size and diameter of the graph, from discovery.
     """
     me, holds, coefficients = part.agent, part.private["holds"], part.private.get("coefficients", {})

@@ -68,8 +68,8 @@ def maxmin(
     if needs:
         reports[part.agent] = tuple(sorted(played))
     if part.rules["truth"] == "dominant":
-        # A link is unusable if the agent that manages it has left. An agent that needs such a link cannot use
-        # its other links either.
+        # A link is unusable if its managing agent has left. An agent needs all its links together, so it
+        # requests none if one is unusable.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         if needs and not there:
             reports[part.agent] = ()

@@ -21,9 +21,7 @@ Reports = dict[str, dict[str, frozenset[str]]]
 
 
 def amounts(game: Game, reports: Reports) -> dict[str, float]:
-    """Return the amount that the mechanism allocates to each agent, given the links that agents claim to
-    need.
-    """
+    """Return the bandwidth allocated to each agent, given the links that the agents claim to need."""
     links = links_of(game.private)
     if "coefficients" in game.rules:
         given = {i: game.private[i].get("coefficients", {}) for i in reports}

@@ -30,14 +30,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.maxmin.deviations import Reports
     from vicinal.runner.judge.result import Result
 
-# Allowed rounding error when the equal shares of a supply are added up again.
+# The rounding error allowed when checking that the agents' shares of a link fit within its capacity.
 ROUNDING = 1e-12
 # The tolerance for progressive filling, whose repeated subtractions from capacities amplify rounding errors.
 _FILLING = 1e-9
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Evaluate the outcome separately in each connected component.
+    """Compare the agents' allocations with the max-min optimum, separately in each connected component.
 
     Returns:
         allocation, optimal_allocation: agent -> [amount].
@@ -77,8 +77,10 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _difference(game: Game, amount: float, reference: float) -> float:
-    """Return ``amount - reference``. Under dominant resource fairness, return the relative difference
-    instead, because amounts then count jobs, whose size differs between agents.
+    """Return by how much an agent's allocation ``amount`` exceeds ``reference``.
+
+    Under dominant resource fairness the difference is relative, because allocations then count jobs, whose
+    size differs between agents.
     """
     if "coefficients" not in game.rules:
         return amount - reference
@@ -86,8 +88,9 @@ def _difference(game: Game, amount: float, reference: float) -> float:
 
 
 def _gain(game: Game, reports: Reports) -> float:
-    """Return the most that any agent gains by claiming one link that it does not need. Omitting a needed link
-    is not tried, because the agent's payoff would be 0.
+    """Return the largest gain that any agent can make by claiming one link that it does not need.
+
+    Omitting a needed link is not tried, because the agent's payoff would be 0.
     """
     before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():

@@ -40,7 +40,7 @@ class MaxminMechanism(Section):
 
 
 class Maxmin(Mechanism):
-    """A mechanism that gives every agent the same amount: the smallest supply per user of any link."""
+    """A mechanism that gives every agent the same bandwidth: the smallest capacity per user of any link."""
 
     outcome = OutcomeSpec(payment=None)
     name = "maxmin"
@@ -57,8 +57,10 @@ class Maxmin(Mechanism):
     says = "the links that the sender reports needing, or the smallest share that it has seen"
 
     def check(self, spec: Scenario) -> None:
-        """Validate the scenario. With truth = "nash", agents must know each other's needs, and needs must not
-        have per-link coefficients.
+        """Raise Invalid if the scenario has settings that maxmin does not support.
+
+        With truth = "nash", agents must know each other's needs, and needs must not have per-link
+        coefficients.
         """
         check_stopping(spec)
         if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
@@ -69,8 +71,8 @@ class Maxmin(Mechanism):
             raise Invalid(Problem("environment.informed", "got false", expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the settings that all agents know. If any agent's needs have per-link coefficients, the
-        settings select dominant resource fairness.
+        """Return the settings that all agents know. They select dominant resource fairness if any agent
+        specifies how much of each link it needs.
         """
         return super().rules(spec) | ({"coefficients": True} if spec.environment._coefficients() else {})
 
@@ -91,11 +93,11 @@ class Maxmin(Mechanism):
         return True
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the agents' amounts and their optimal values for display."""
+        """Yield each agent's allocated and optimal bandwidth for display."""
         yield amounts_of(found.allocation, found.optimal_allocation)
 
     def target(self, game: Game) -> Quantity:
-        """Return the centrally computed optimal amounts."""
+        """Return each agent's optimal bandwidth, computed centrally."""
         return amounts_of({}, Bandwidth().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:

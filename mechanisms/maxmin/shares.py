@@ -15,7 +15,8 @@ Links = frozenset[str]
 
 
 def share(supplies: Mapping[str, float], reports: Collection[Links]) -> float:
-    """Return the smallest supply per reported user over all links, or 0 if no link is reported.
+    """Divide each link's capacity by the number of agents that claim to need it, and return the smallest
+    result. Return 0 if no link is claimed.
 
     Every agent gets this amount. Leaving the surplus unallocated makes truthful reports a dominant strategy.
     """

@@ -1,4 +1,4 @@
-"""Compute the next posted price or the next bidder from the sum of a round's bids.
+"""Decide, after each round of bids, which price to post next or which player bids next.
 
 The resource agent, which collects the bids, does this. In a market without one, every player does.
 """
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 # Best-response dynamics have stalled after this many turns per player without progress.
 _PATIENCE = 200
-# The price search uses this fraction of the stopping tolerance. False position converges superlinearly, so
-# the extra precision costs about one round.
+# The price search uses this fraction of the scenario's stopping tolerance as its own tolerance. The extra
+# precision costs only about one round, because the search converges superlinearly.
 _FINER = 1e-3
 
 

@@ -6,14 +6,15 @@ import math
 
 from vicinal.mechanisms.proportional.posting import FREE, LOWEST, FalsePosition
 
-# False position is slow where excess demand has kinks or jumps, so bisection takes over after this many
-# prices have been tried.
+# The number of prices to try by the false position method before switching to bisection. False position is
+# slow where excess demand has kinks or jumps.
 _FAST_STEPS = 24
 # The interval around the clearing price counts as a single price once its relative width is this small.
 _NARROW = 2.0**-46
 # The search gives up after trying this many prices. Bisection reaches full precision long before that.
 _MOST_STEPS = 100
-# A monitored error has made progress when it falls below this fraction of its lowest value so far.
+# For stall detection, an error counts as decreasing only if it falls below this fraction of its lowest value
+# so far.
 _PROGRESS = 0.99
 
 
@@ -40,14 +41,15 @@ class PriceSearch:
     def __init__(self, highest: float, accuracy: float, noise: float, tolerance: float) -> None:
         self._fast = FalsePosition(highest)
         self._accuracy, self._noise, self._tolerance = accuracy, noise, tolerance
-        # The ends of the bracket as (price, excess demand), keyed by whether the excess is positive.
+        # The lower and upper bounds on the clearing price, each as (price, excess demand). The key tells
+        # whether the excess demand is positive.
         self._ends: dict[bool, tuple[float, float]] = {}
         self._steps = 0
         self.price, self.lower, self.weight, self.step = self._fast.price, 0.0, 0.0, math.inf
         self.converged, self.stalled = False, ""
 
     def hear(self, excess: float) -> None:
-        """Choose the next price from the excess demand at the posted one."""
+        """Choose the next price to post, given the excess demand at the current price."""
         acceptable = abs(excess) <= self._accuracy
         if abs(excess) <= self._noise or (acceptable and (self.converged or self.weight)):
             self.converged, self.step = True, 0.0
@@ -75,8 +77,10 @@ class PriceSearch:
 
 
 class ProgressMonitor:
-    """A stall detector for an error that should decrease. It takes the largest error in each span of
-    ``window`` rounds, and reports a stall if that peak has not fallen for ``patience`` spans.
+    """A detector that reports a stall when an iteration's error stops decreasing.
+
+    It takes the largest error in each span of ``window`` rounds, and reports a stall if that peak has not
+    fallen for ``patience`` spans.
     """
 
     def __init__(self, window: int, patience: int) -> None:

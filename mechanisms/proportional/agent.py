@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 RESOURCE = "resource"
-# The graph is a star around the resource agent.
+# The diameter of the communication graph, which is a star around the agent that sums the bids.
 DIAMETER = 2
 _MONEY = real(0.0, LARGEST)
 _INTRODUCTION = row(TEXT, _MONEY)
@@ -178,7 +178,7 @@ def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
 
 def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
     """Build the first reply to the players from the roles, marginal values and capacities that they
-    announced. Its price is the largest marginal value of any consumer.
+    announced. The price in this reply is the largest marginal value of any consumer.
     """
     announced = list(introductions)
     values = [number for role, number in announced if role == CONSUMER]

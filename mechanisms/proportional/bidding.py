@@ -16,10 +16,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 CONSUMER, SUPPLIER = "consumer", "supplier"
-# The initial price of best-response dynamics, as a fraction of the largest marginal value.
+# The initial price of best-response dynamics, as a fraction of the consumers' largest marginal value.
 START = 0.3
-# The relative rounding error of a price. A linear valuation amplifies it by the total capacity K, and the
-# errors of N players add up. Amounts therefore cannot be more accurate than N * K * ROUNDING.
+# The relative rounding error of a price, which limits the accuracy that the convergence test can demand. A
+# linear valuation amplifies it by the total capacity, and the players' errors add up. Traded amounts are
+# therefore accurate only to players * capacity * ROUNDING.
 ROUNDING = 2.0**-50
 
 
@@ -70,21 +71,25 @@ class Answer(NamedTuple):
 
     @property
     def trades(self) -> bool:
-        """Whether the market has at least one consumer and two suppliers. A single supplier would raise its
-        bid without limit.
+        """Whether trade is possible, which takes at least one consumer and two suppliers. A single supplier
+        would raise its bid without limit.
         """
         return self.consumers >= 1 and self.suppliers >= 2
 
 
 class Conduct(Protocol):
-    """A player's responses to prices and bids. ``Consumer`` and ``Supplier`` give the truthful ones."""
+    """The interface through which a player responds to prices and bids. ``Consumer`` and ``Supplier``
+    implement it truthfully.
+    """
 
     def answer(self, price: float) -> float:
-        """Return the desired amount at a price, allowing for the player's influence on that price."""
+        """Return how much the player wants to trade at a price, allowing for its own influence on
+        that price.
+        """
         ...
 
     def taking(self, price: float) -> float:
-        """Return the desired amount at a price that the player takes as given."""
+        """Return how much the player wants to trade at a price that it takes as given."""
         ...
 
     def best(self, others: float) -> float | None:
@@ -103,8 +108,10 @@ def side_of(own: Mapping[str, Any], market: Market) -> Side:
 
 
 def fewest_suppliers(rules: Mapping[str, Any]) -> int:
-    """Return the minimum number of suppliers: 1 if the rules allow a price-taking monopolist, otherwise 2. A
-    strategic monopolist has no best bid.
+    """Return the minimum number of suppliers that the market needs under these rules.
+
+    This is 1 if the rules allow a price-taking monopolist. Otherwise it is 2, because a strategic monopolist
+    has no best bid.
     """
     return (
         1 if rules.get("safeguarded") and rules["answers"] == "price-taking" and rules["power"] == 1.0 else 2
@@ -134,14 +141,18 @@ class MarketBidder:
         return self.conduct.taking(price) if self.taking else self.conduct.answer(price)
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
-        """Return the bid that yields the desired amount if the posted price clears the market."""
+        """Return the bid with which the player trades its desired amount, if the posted price clears the
+        market.
+        """
         amount = self.wanted(answer.price)
         if answer.weight:
             amount += answer.weight * (self.wanted(answer.lower) - amount)
         return max(0.0, self.side.bid(amount, self.side.market.total(answer.price)))
 
     def residual(self, bid: float, total: float, posted: float) -> float:
-        """Return the distance between the amount that the bid gets and the one that the player wants."""
+        """Return the absolute difference between how much the player trades with ``bid`` and how much it
+        wants to trade.
+        """
         side = self.side
         if self.safeguarded and not isinstance(self, SequentialBidder):
             wanted = side.amount(bid, side.market.total(posted))

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
 # A custom valuation or cost is validated at this many points across the amounts that the player can trade.
 PLACES = 65
-# Relative rounding error allowed in the slopes of a linear curve.
+# The relative rounding error allowed when validating a curve's slopes, so that linear curves pass.
 ROUNDING = 1e-9
 
 
@@ -76,7 +76,9 @@ def drawn_curve(
 
 
 def _expected_range(name: str, value: float) -> str | None:
-    """Return a description of the allowed range if a curve's parameter is outside it, otherwise None."""
+    """Check one parameter of a curve. Return None if it is valid, or else a description of its
+    allowed range.
+    """
     if name == "exponent":
         return None if value >= 1.0 else "a number >= 1, or the cost is not convex"
     if name == "scale":
@@ -94,8 +96,8 @@ def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
 
 
 def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
-    """Raise Invalid if a scenario with ``defaults = 1`` sets a supplier's capacity or has a valuation or cost
-    that is zero. That setting selects the rules of version 0.1, which support neither.
+    """Raise Invalid if a scenario selects the rules of version 0.1 (``defaults = 1``) but uses later
+    features. These are supplier capacities, and valuations or costs that are zero.
     """
     for i, one in own.items() if defaults == 1 else ():
         curve = one.get("valuation") or one.get("cost") or {"form": ""}
@@ -152,7 +154,8 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
 
 
 def flaw(curve: Curve, *, valuation: bool, most: float) -> tuple[str, str] | None:
-    """Return (defect, expectation) if the curve is invalid on [0, most], otherwise None.
+    """Check a valuation or cost curve on [0, most]. Return None if it is valid, or else descriptions of what
+    is wrong and what was expected.
 
     Slopes are compared with values: the average slope between two points must lie between their slopes.
     """

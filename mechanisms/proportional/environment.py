@@ -120,7 +120,7 @@ class TwoSidedMarket(Environment):
         return own_classes(every | curves_of(market.players))
 
     def optimum(self, game: Game) -> Amounts:
-        """Return the amounts that maximise welfare."""
+        """Return how much each player buys or supplies at the welfare optimum."""
         from vicinal.mechanisms.proportional.equilibrium import Players
 
         return {i: [x] for i, x in Players.of(game).optimum().amounts.items()}

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class MarketClearing:
-    """A price and the amounts that clear the market at that price.
+    """A market-clearing price, and how much each player buys or supplies at that price.
 
     Attributes:
         price: money per unit. At an optimum, this is the Lagrange multiplier.
@@ -55,8 +55,9 @@ class Players:
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
     def nash(self) -> MarketClearing:
-        """Return the price and amounts of the Nash equilibrium in which players trade. If there are no gains
-        from trade, return the equilibrium without trade.
+        """Return the price and the traded amounts at the market's Nash equilibrium.
+
+        The equilibrium without trade is returned only if there are no gains from trade.
         """
         return self._clear(lambda side, price: side.answer(price))
 
@@ -80,8 +81,8 @@ class Players:
 
         highest = max(s.curve.slope(0.0) for s in self.sides.values() if isinstance(s, Consumer))
         (low, wanted), (high, offered) = bracket(excess, 0.0, highest)
-        # With linear curves, desired amounts jump at the clearing price, and players are indifferent within
-        # the jump. Interpolate between its two sides so that demand equals supply.
+        # With linear curves, demand or supply jumps at the clearing price, and players are indifferent
+        # between all amounts within the jump. Interpolate across the jump so that demand equals supply.
         more, less = amounts(low), amounts(high)
         part = wanted / (wanted - offered) if wanted > offered else 1.0
         mixed = {i: more[i] + part * (less[i] - more[i]) for i in self.sides}

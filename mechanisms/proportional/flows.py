@@ -71,7 +71,7 @@ class Sender:
         return {e: others[e] * f / (self.suppliers[e] - f) for e, f in loads.items()}
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> Numbers:
-        """Return the amount that the consumer's bid buys on each edge."""
+        """Return how much capacity the consumer's bids buy on each edge."""
         return {e: self.suppliers[e] * b / totals[e] if totals[e] > 0.0 else 0.0 for e, b in bids.items()}
 
     def payoff(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
@@ -102,7 +102,9 @@ class Sender:
     def _way(
         self, left: Mapping[tuple[str, str, str, int], float], least: float
     ) -> list[tuple[str, str, str, int]]:
-        """Return a shortest path whose residual capacities exceed ``least``, or [] if there is none."""
+        """Return a shortest augmenting path from source to sink, or [] if there is none. Only edges with a
+        residual capacity above ``least`` are used.
+        """
         came: dict[str, tuple[str, str, str, int] | None] = {self.source: None}
         queue = deque([self.source])
         while queue and self.sink not in came:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.node.protocol.routes import Routes
 
-# The finest relative accuracy of an average, limited by rounding in the transmitted running sums.
+# The smallest relative error that gossip averaging can reach, given rounding in the transmitted sums.
 FINEST = 1e-12
 
 
@@ -69,16 +69,16 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
         posted = about = clearing.answer.price
         bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
-            # The accuracy of gossip is relative to a price. None is posted, so estimate one from the largest
-            # bid.
+            # Gossip averaging needs a typical price to scale its tolerance. Best-response dynamics post no
+            # price, so estimate one from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             about = market.price(largest)
         total, restless = yield from adding.up(bid, float(not quiet), about, measured)
         clearing.update(total)
         price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
         residual = bidder.residual(bid, total, posted)
-        # ``PriceSearch`` converges only when excess demand is small. That also bounds the error of each
-        # player's amount, so no separate test is needed.
+        # ``PriceSearch`` converges only when excess demand is small, and then every player trades nearly what
+        # it wants. With that search, the player's own residual therefore need not be tested.
         bounded = bidder.safeguarded and clearing.search is not None
         quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
         tax = side.tax(amount, price)
@@ -161,7 +161,7 @@ class _BidAggregator:
 
 
 def _noting(protocol: Protocol, measured: Mapping[str, float]) -> Generator[Say, Heard, Any]:
-    """Run a protocol, recording ``measured`` with its first message instead of its own measurements."""
+    """Run a sub-protocol and discard its measurements. Record ``measured`` with its first message instead."""
     say, noted = next(protocol), measured or None
     while True:
         say.record, noted = noted, None

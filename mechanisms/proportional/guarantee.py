@@ -18,7 +18,8 @@ PLACES, ROUNDING = 65, 1e-9
 
 
 def worst_ratio(suppliers: int) -> float:
-    """Return the infimum of equilibrium welfare over optimal welfare for this many suppliers.
+    """Return the worst-case ratio of equilibrium welfare to optimal welfare over all markets with this many
+    suppliers.
 
     This is the minimum of program (51) in Kuleshov and Vetta.
     """
@@ -27,7 +28,7 @@ def worst_ratio(suppliers: int) -> float:
 
 
 def worst_market(suppliers: int) -> tuple[float, float]:
-    """Return the amount per supplier and the price in the market with the worst welfare ratio."""
+    """Return each supplier's output and the price in the market whose equilibrium is least efficient."""
     k = suppliers - 1.0
 
     def derivative(s: float) -> float:
@@ -41,7 +42,9 @@ def worst_market(suppliers: int) -> tuple[float, float]:
 
 
 def unfit(game: Game, players: Players) -> str | None:
-    """Return why the welfare guarantee does not apply, or None if it does."""
+    """Return the reason why the welfare guarantee does not cover this market, or None for a covered
+    market.
+    """
     if game.rules["answers"] != "strategic":
         return "players are price takers, who reach the optimum"
     if players.market.power != 1.0:
@@ -55,7 +58,9 @@ def unfit(game: Game, players: Players) -> str | None:
 
 
 def bends(cost: Curve, capacity: float = 1.0) -> str | None:
-    """Return None if the marginal cost starts at 0 and is convex, otherwise a description of the defect."""
+    """Check that a supplier's marginal cost starts at 0 and is convex, as the welfare guarantee requires.
+    Return a description of the violation, or None.
+    """
     if cost.slope(capacity) == 0.0:
         return "is zero, not increasing"
     if isinstance(cost, Quadratic):

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 # The allowed rounding error between total consumption and total supply, relative to total capacity.
 ROUNDING = 1e-12
-# Errors in money are divided by a scale that is at least this fraction of the optimal welfare. The price
-# alone is not a safe scale, because costless supply can drive it to zero.
+# A lower bound on the scale of monetary errors, as a fraction of the optimal welfare. Such errors are
+# normally measured relative to the price, which can be zero if supply costs nothing.
 _NEGLIGIBLE = 1e-8
 
 
@@ -148,8 +148,8 @@ def _hold(
 
 
 def _nearest_optimal(side: Side, price: float, amount: float) -> float:
-    """Return the amount closest to ``amount`` that is optimal for the player at ``price``. With a linear
-    valuation or cost, a whole interval of amounts may be optimal.
+    """Among the amounts that are optimal for the player to trade at ``price``, return the one closest to
+    ``amount``. With a linear valuation or cost, a whole interval may be optimal.
     """
     low, high = sorted(side.taking(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
     return min(max(amount, low), high)

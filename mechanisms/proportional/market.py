@@ -16,8 +16,8 @@ from vicinal.mechanisms.proportional.roots import crossing
 if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
 
-# LARGEST bounds every honest bid and marginal value. The sum of bids may be 65,536 times as large, and still
-# fits into a double when raised to the largest allowed power, 10.
+# Upper bounds that prevent overflow: LARGEST for an honest bid or marginal value, and _MOST for the sum of
+# bids. _MOST still fits into a double when raised to the largest allowed price exponent, 10.
 LARGEST, _MOST = 2.0**80, 2.0**96
 
 
@@ -53,7 +53,7 @@ class Market:
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """A buyer, which receives an amount d between 0 and the total capacity K."""
+    """A buyer in the market. The amount that it buys, d, lies between 0 and the suppliers' total capacity."""
 
     market: Market
     curve: Curve
@@ -67,7 +67,7 @@ class Consumer:
         return amount * total / self.market.supply
 
     def value(self, amount: float) -> float:
-        """Return the consumer's valuation V(d) of the amount."""
+        """Return the consumer's valuation of buying this amount."""
         return self.curve.value(amount)
 
     def tax(self, amount: float, price: float) -> float:
@@ -83,7 +83,7 @@ class Consumer:
         return crossing(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, r)
 
     def taking(self, price: float) -> float:
-        """Return a price taker's demand, which solves V'(d) = p."""
+        """Return a price taker's demand: the amount at which its marginal value equals the price."""
         slope = self.curve.slope
         return crossing(lambda d: slope(d) - price, 0.0, self.market.supply)
 
@@ -106,8 +106,9 @@ class Consumer:
 
 @dataclass(frozen=True, slots=True)
 class Supplier:
-    """A seller that supplies an amount s up to its capacity k. A negative s means buying, which is never a
-    best response.
+    """A seller in the market. The amount that it supplies, s, is at most its capacity k.
+
+    A negative s means buying, which is never a best response.
     """
 
     market: Market
@@ -126,7 +127,7 @@ class Supplier:
         return (self.capacity - amount) * total / self.market.supply
 
     def value(self, amount: float) -> float:
-        """Return the negated cost -C(s), or 0 if the supplier buys."""
+        """Return minus the cost of supplying this amount, or 0 if the amount is negative."""
         return -self.curve.value(amount) if amount > 0.0 else 0.0
 
     def tax(self, amount: float, price: float) -> float:
@@ -144,7 +145,7 @@ class Supplier:
         )
 
     def taking(self, price: float) -> float:
-        """Return a price taker's supply, which solves C'(s) = p."""
+        """Return a price taker's supply: the amount at which its marginal cost equals the price."""
         slope = self.curve.slope
         return crossing(lambda s: price - slope(s), 0.0, self.capacity)
 

@@ -113,8 +113,9 @@ class Proportional(Mechanism):
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a stored result with the keys that version 0.1 did not write. The added error scales are
-        those that version 0.1 used.
+        """Upgrade a result stored by version 0.1 by adding the keys that it lacks.
+
+        The added error scales are those that version 0.1 used.
         """
         return {"unproved": "none is proved for these costs", **upgrade_result(found)}
 
@@ -138,7 +139,9 @@ class Proportional(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units of the good", log=True)
 
     def target(self, game: Game) -> Quantity:
-        """Return the equilibrium amounts, or the optimal ones for price takers."""
+        """Return how much each player should trade: its equilibrium amount, or its welfare-maximising amount
+        if players are price takers.
+        """
         from vicinal.mechanisms.proportional.equilibrium import Players
 
         taking, players = game.rules["answers"] == "price-taking", Players.of(game)
@@ -171,14 +174,14 @@ class Gossip(Proportional):
             raise Invalid(Problem("topology", got, expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the settings that all players know. Unlike the base class, name no agent to sum the bids."""
+        """Return the settings that all players know. No central agent sums the bids, so none is named."""
         return {**Mechanism.rules(self, spec), **safeguards(spec)}
 
     workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
 
 
 def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
-    """Add the fields to a market's stored result that version 0.1 did not write."""
+    """Upgrade a market result stored by version 0.1 by adding the fields that it lacks."""
     return {
         "amount_scale": 1.0,
         "tax_scale": sum(map(abs, found.get("taxes", {}).values())),

@@ -145,7 +145,8 @@ def _player(
             settled, totals = asked.bids, {e: answer.total for e, answer in answers.items()}
             amounts = side.amounts(settled, totals)
             residual = max((abs(amounts[e] - x) for e, x in asked.wanted.items()), default=0.0)
-            # Use half the accuracy, because the errors of two edges add up in a route's flow and its value.
+            # Halve the allowed error per edge, because the errors of two edges add up in a route's flow and
+            # its value.
             quiet = residual <= 0.5 * accuracy
             done = stalled(residual) or quiet
             allocation, tax = side.outcome(amounts, settled, totals)
@@ -284,8 +285,8 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
         bids, rounds = math.fsum(heard.direct.values()), rounds + 1
         wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
         excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
-        # The excess demand bounds the error of every player's amount on this edge. While it is small, the
-        # price stays fixed; price changes on other edges can make it grow again.
+        # Keep the price fixed while excess demand is small, because every player then trades nearly what it
+        # wants on this edge. Resume the search if price changes on other edges make the excess grow.
         quiet = abs(excess) <= 0.45 * accuracy
         done = stalled(abs(excess)) or quiet
         if not quiet:

@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.sections import NetworkPlayerSection
     from vicinal.topologies.model import Scenario
 
-# Limit on a consumer's routes. Their number, and the work per round, grows quickly with the edges.
+# The maximum number of routes per consumer. It limits the work per round, because the number of routes grows
+# quickly with the size of the network.
 MOST_ROUTES = 64
 
 

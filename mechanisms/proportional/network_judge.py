@@ -92,7 +92,7 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     sides = {i: side for i, side in every.items() if i in part.reported}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
     complete = len(sides) == len(every)
-    # Compute amounts from the bid totals that the edges' agents announced. A wrong total then shows up as a
+    # Compute the traded amounts from the bid total announced for each edge. A wrong total then shows up as a
     # difference between purchases and supply.
     totals = {e: float(t) for i in part.reported for e, t in results[i]["totals"].items()}
     totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.reported}

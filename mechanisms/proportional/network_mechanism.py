@@ -59,8 +59,9 @@ class ProportionalNetwork(Mechanism):
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a stored result with the keys that version 0.1 did not write. The added error scales are
-        those that version 0.1 used.
+        """Upgrade a result stored by version 0.1 by adding the keys that it lacks.
+
+        The added error scales are those that version 0.1 used.
         """
         return upgrade_result(found)
 
@@ -74,7 +75,7 @@ class ProportionalNetwork(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units", log=True)
 
     def target(self, game: Game) -> Quantity:
-        """Return the centrally computed equilibrium amounts."""
+        """Return each consumer's flow and each supplier's supply at the centrally computed equilibrium."""
         from vicinal.mechanisms.proportional.planner import equilibrium
 
         return _amounts({}, {i: [x] for i, x in equilibrium(game).items()})

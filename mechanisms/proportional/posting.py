@@ -8,12 +8,12 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, field
 
-# The first price tried, as a fraction of the largest marginal value. While the price is too high, it is
-# multiplied by this factor again.
+# The first price tried, as a fraction of the consumers' largest marginal value. The search keeps multiplying
+# the price by this fraction for as long as the price is too high.
 LOWEST = 1e-3
-# Parameters of ``IncrementalPricing``. START is the first price, and LONGER and SHORTER multiply the step
-# size. FREE is the lowest price, at which even very cheap suppliers offer nothing. Both prices are fractions
-# of the largest marginal value.
+# Parameters of the price search ``IncrementalPricing``. LONGER and SHORTER are the factors by which its step
+# grows and shrinks. START is its first price and FREE its lowest, both as fractions of the largest marginal
+# value. At FREE, even very cheap suppliers offer nothing.
 START, LONGER, SHORTER, FREE = 0.3, 1.3, 0.5, 1e-60
 
 

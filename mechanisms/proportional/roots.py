@@ -21,7 +21,8 @@ def crossing(falling: Callable[[float], float], low: float, high: float) -> floa
 def bracket(
     falling: Callable[[float], float], low: float, high: float
 ) -> tuple[tuple[float, float], tuple[float, float]]:
-    """Return two adjacent points (x, f(x)) around the root of a decreasing function, positive one first.
+    """Bracket the root of a decreasing function f between two adjacent points. Return both as (x, f(x)),
+    starting with the point where f is positive.
 
     The points coincide at an exact root, or at an endpoint if the sign never changes. This is Chandrupatla's
     method: inverse quadratic interpolation when the last three points allow it, otherwise bisection.
@@ -56,7 +57,7 @@ def bracket(
 
 
 def _part(a: float, f_a: float, b: float, f_b: float, c: float, f_c: float) -> float:
-    """Return where the root search should evaluate next, as a fraction of the way from a to b."""
+    """Return the next point to try, as a fraction of the way between the bracket's endpoints a and b."""
     if c == b or f_c in (f_b, f_a):
         return 0.5
     xi, phi = (a - b) / (c - b), (f_a - f_b) / (f_c - f_b)

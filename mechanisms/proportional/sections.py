@@ -53,7 +53,8 @@ class PlayerSection(Section):
         le=1e18,
         description="the most that a supplier can supply, from 1e-18 to 1e18; by default 1",
     )
-    # These keys give a consumer's utility as other environments do. They are converted to ``valuation``.
+    # These keys let a scenario write a consumer's utility function in the same format as in other
+    # environments. They are converted to ``valuation``.
     family: str | None = Field(default=None, exclude=True, description='"log" or "quadratic", for a consumer')
     w: Number | None = Field(default=None, exclude=True, description="the weight of w log(1 + x/s)")
     s: Number | None = Field(default=None, exclude=True, description="the scale of w log(1 + x/s); default 1")

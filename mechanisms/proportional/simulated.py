@@ -77,7 +77,9 @@ def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
 
 
 def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
-    """Return the communication graph of a network market with as many agents as ``graph``, within 7 to 31."""
+    """Return the communication graph of a network market. Its number of agents is that of ``graph``, clipped
+    to the range 7 to 31.
+    """
     return around(_skeleton(min(len(graph), 31)))
 
 

@@ -53,8 +53,10 @@ class DeviatingConduct:
         self.round = 0
 
     def answer(self, price: float) -> float:
-        """Return the amount that the deviating player requests at ``price``. The strategy alters the amount
-        that is optimal for a player who anticipates its own effect on the price.
+        """Return how much the deviating player asks to trade at ``price``.
+
+        The strategy alters the amount that is optimal for a player who anticipates its own effect on the
+        price.
         """
         return self._asked(self._claimed.answer(price), price)
 
@@ -65,7 +67,10 @@ class DeviatingConduct:
         return self._asked(self._claimed.taking(price), price)
 
     def best(self, others: float) -> float | None:
-        """Return the deviating bid. The strategy alters the amount that the best response would yield."""
+        """Return the deviating player's bid, given the other players' total bid.
+
+        The strategy alters the amount that the player would trade with its best response.
+        """
         best = self._claimed.best(others)
         if best is None:
             return None
@@ -91,7 +96,9 @@ class DeviatingConduct:
 
 
 class _Taker:
-    """An adapter that gives a player the ``demand`` method that strategies expect of a utility."""
+    """An adapter that lets deviation strategies treat a player as a utility function with a ``demand``
+    method.
+    """
 
     def __init__(self, side: Side) -> None:
         self._side = side
@@ -102,7 +109,9 @@ class _Taker:
 
 
 def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """Return the protocol of a deviating player in a single-good market, however the bids are summed."""
+    """Return the protocol of a deviating player in a single-good market, with or without a central agent that
+    sums the bids.
+    """
     life = proportional if "resource" in part.rules else gossiping
     return life(part, resume, lambda side: DeviatingConduct(side, strategy, part.agent))
 

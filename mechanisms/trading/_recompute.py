@@ -47,8 +47,8 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.private[i]["holds"]}
-        # In asynchronous mode a near-zero price keeps changing. Its error is therefore measured relative to
-        # the price at which the link would cost one of its users a whole budget.
+        # In asynchronous mode a near-zero price keeps changing, so its relative error is meaningless. Measure
+        # the error against the price at which the link would cost one user its whole budget.
         scales = {
             j: min(
                 (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),

@@ -107,8 +107,8 @@ def _bidding(
     """
     stopping, me = part.rules["stopping"], part.agent
     bidder, links = LinkBidder(part, strategy), HostedLinks(part)
-    # Keep the recent outcomes, because agents learn that all had converged only 2 * diameter message rounds
-    # later, and then return the outcome of that earlier round.
+    # Keep the outcomes of recent rounds. The result is that of the round in which all agents converged, and
+    # they learn which round that was only 2 * diameter message rounds later.
     profiles: deque[Profile] = deque(maxlen=diameter + 3)
     measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit, round_, closed = False, stopping.get("max_rounds"), 0, 0
@@ -166,7 +166,7 @@ def satisfying_round(stop: int, diameter: int) -> int:
 def measurements(
     prices: Mapping[str, float], allocation: tuple[float, ...], regret: float | None
 ) -> dict[str, float]:
-    """Return the measurements of one round: link prices, and a bidder's amount and regret."""
+    """Return the measurements of one round: link prices, and a bidder's bandwidth and regret."""
     rows = {f"link_price.{name}": price for name, price in prices.items()}
     if allocation:
         rows["allocation"] = allocation[0]

@@ -48,7 +48,9 @@ class _Round(NamedTuple):
 
     @property
     def claim(self) -> float:
-        """The bandwidth that the agent requests on free links: the least that it bought on any paid link."""
+        """The bandwidth that the agent requests on links that cost nothing. It equals the smallest bandwidth
+        bought on any of the agent's paid links.
+        """
         paid = [amount for amount in self.got.values() if amount is not None]
         if not paid:
             return 0.0
@@ -71,8 +73,8 @@ class LinkBidder:
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(own["needs"])
         played = claimed(own, strategy)
-        # A link is unusable if the agent that manages it has left. An agent that needs such a link cannot use
-        # its other links either.
+        # A link is unusable if its managing agent has left. An agent needs all its links together, so it bids
+        # on none if one is unusable.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
         self._costs: Costs = _opening(self._links, own.get("opening", {}), self._power)
@@ -120,8 +122,9 @@ class LinkBidder:
         return tuple(cost or 0.0 for cost in self._costs.values())
 
     def accepts(self, body: Any, src: str) -> bool:
-        """Return whether ``body`` is a valid price reply from ``src``. Of the links that this agent bids on,
-        the reply must cover exactly those that ``src`` manages.
+        """Return whether ``body`` is a valid message of link prices from the agent ``src``.
+
+        Of the links that this agent bids on, the message must cover exactly those that ``src`` manages.
         """
         if not _GRANTS(body) or any(self._links.get(grant[0], src) != src for grant in body):
             return False
@@ -132,7 +135,8 @@ class LinkBidder:
         if not self._links:
             return
         grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
-        # Convert each reply from units of the link to this agent's jobs. One job uses ``need`` units.
+        # Express each link's prices and supply per job of this agent. One job uses ``need`` units of the
+        # link.
         for j, need in self._coefficients.items():
             price, paid, others, supply, fits = grants[j]
             grants[j] = [

@@ -19,9 +19,11 @@ Costs = dict[Link, float | None]
 
 # The cost of a tiny bid that secures a link for which nobody else pays. It only needs to be positive.
 TOKEN = 1e-12
-# The bound on logit(amount / supply). Beyond it, the amount is effectively the whole supply or zero.
+# The bound on the variable of the best-response search, logit(bandwidth / supply). Beyond this bound, the
+# bandwidth is effectively the whole supply or zero.
 FAR = 700.0
-# This value replaces a power that overflows. Sums of such values, and a product of two, are still finite.
+# The result of an exponentiation that overflows. It is small enough that sums of such results, and a product
+# of two, stay finite.
 _HUGE = 1e150
 
 
@@ -37,8 +39,10 @@ def raised(base: float, exponent: float) -> float:
 
 
 def pooled(costs: Iterable[float | None], power: float) -> float:
-    """Return what the sum of several bids would cost as one bid, given their separate ``costs``. A bid b
-    costs b^power, so the result is (sum of cost^(1/power))^power.
+    """Merge several bids into one bid equal to their sum, and return its cost, given their separate
+    ``costs``.
+
+    A bid b costs b^power, so the result is (sum of cost^(1/power))^power.
     """
     every = [cost for cost in costs if cost]
     top = max(every, default=0.0)
@@ -56,7 +60,9 @@ def share(cost: float, price: float, supply: float, power: float) -> float:
 
 
 def affordable(prices: Iterable[float], power: float) -> float:
-    """Return the amount x of every link that the budget buys, if each link charges price * x^power."""
+    """Return the bandwidth x that an agent can afford on all its links, if each link charges price
+    * x^power.
+    """
     return raised(math.fsum(prices), -1.0 / power)
 
 
@@ -80,12 +86,14 @@ class Offer(NamedTuple):
     others: float
 
     def cost(self, amount: float, power: float) -> float:
-        """Return the cost of buying this amount, which must be less than the supply."""
+        """Return the cost of buying ``amount`` of this link's bandwidth, which must be less than
+        its supply.
+        """
         return self.others * raised(amount / (self.supply - amount), power)
 
 
 def most(offers: Iterable[Offer], power: float) -> float:
-    """Return the most bandwidth (a supremum) that an agent can get on all these links at once, while the
+    """Return the maximum bandwidth (a supremum) that an agent can get on all these links at once, while the
     competing bids stay fixed.
 
     The budget limits the amount on contested links. On other links, any positive bid buys the whole supply.
@@ -97,7 +105,8 @@ def most(offers: Iterable[Offer], power: float) -> float:
 
 
 def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
-    """Return the bandwidth t that uses up the budget of 1 when bought on every link, and its cost per link.
+    """Return the bandwidth t that the agent gets on every link by spending its whole budget of 1. Also return
+    how much it spends on each link.
 
     Newton's method runs on z, where t = s sigmoid(z) and s is the smallest supply, because t may be closer to
     s than a double can resolve.
@@ -107,7 +116,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
     low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
-        left = least / (1.0 + math.exp(z))  # what the agent leaves of the link with the smallest supply
+        left = least / (1.0 + math.exp(z))  # the capacity of the smallest link that the agent does not buy
         amount = least / (1.0 + math.exp(-z))
         terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
         top = max(terms)
@@ -173,8 +182,8 @@ def best_response(
     else:
         costs |= dict(zip(contested, paid, strict=True))
     tokens = [j for j, cost in costs.items() if cost is None and not fits(j, costs)]
-    # Links that would not be granted for free need a tiny bid. Pay for it from the spare budget if there is
-    # any, and otherwise by reducing all other bids.
+    # Place a tiny bid on each link that would refuse a request for free use. Pay for these bids from any
+    # spare budget, or else by reducing all other bids.
     if tokens:
         payers = [capped] if capped else contested
         spent = math.fsum(costs[j] or 0.0 for j in payers)

@@ -35,7 +35,9 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the used fraction of each link's supply, in the rounds in which all users recorded an amount."""
+    """Return the fraction of each link's capacity in use, for every round in which all the links' users
+    recorded their bandwidth.
+    """
     there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)
     users = [i for i in there if game.private[i]["needs"]]

@@ -39,7 +39,8 @@ _Need = Annotated[
     Discriminator(lambda need: "table" if isinstance(need, dict) else "list"),
 ]
 
-# Limit on generated agents and links. Their ids must sort numerically and fit into 64 characters.
+# The maximum number of randomly generated agents or links. Their ids must sort numerically and fit into 64
+# characters.
 MOST = 100_000
 
 
@@ -112,8 +113,8 @@ class BandwidthSection(Section):
         return self
 
     def _coefficients(self) -> dict[str, dict[str, float]]:
-        """Return agent -> link -> the nonzero amount of the link that one job needs. Agents that only list
-        their links, without amounts, are left out.
+        """Return how much of each link one job needs, as ``{agent: {link: amount}}``. Zero amounts are left
+        out, as are agents that list their links without amounts.
         """
         tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
         return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}
@@ -255,8 +256,10 @@ class Bandwidth(Environment):
         return graph, directed
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's private input. ``needs`` maps each link that it needs to the agent that manages
-        that link, and ``holds`` maps each link that it manages to its capacity.
+        """Return each agent's private input: the links that it needs and the links that it manages.
+
+        ``needs`` maps each needed link to its managing agent, and ``holds`` maps each managed link to its
+        capacity.
         """
         links, needs = resolve(spec.environment, spec.seed)
         holders = holders_of(needs, hosted=spec.environment.hosted)
@@ -297,8 +300,10 @@ class Bandwidth(Environment):
         return sections
 
     def optimum(self, game: Game) -> Amounts:
-        """Return the amounts that maximise the power mean of utilities with the exponent rho. If the
-        mechanism has no rho, return the max-min fair amounts.
+        """Return each agent's bandwidth at the welfare optimum.
+
+        Welfare is the power mean of the bandwidths with the exponent rho. If the mechanism has no rho, the
+        allocation is max-min fair.
         """
         from vicinal.mechanisms.trading import optimum
 
@@ -309,9 +314,10 @@ class Bandwidth(Environment):
         return float(amounts[0]) if len(amounts) else 0.0
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
-        """Return the welfare that ``optimum`` maximises. For the trading post it is a power mean of the
-        amounts. For maxmin it is the smallest amount or, if needs have coefficients, the smallest dominant
-        share.
+        """Return the welfare of an allocation, which is the objective that ``optimum`` maximises.
+
+        For the trading post it is a power mean of the agents' bandwidths. For maxmin it is the smallest
+        bandwidth or, if needs have coefficients, the smallest dominant share.
 
         Agents that need nothing, or cannot reach all their links, do not count.
         """

@@ -27,14 +27,17 @@ if TYPE_CHECKING:
 
 # The allowed rounding error when checking that the costs of an agent's bids add up to its budget of 1.
 SPENT = 1e-9
-# The allowed relative excess over a link's supply due to rounding. Shares involve high powers near rho = 1.
+# The fraction by which a link's load may exceed its capacity through rounding. Computing shares takes high
+# powers, which amplify rounding, when the welfare exponent rho is near 1.
 ROUNDING = 1e-12
-# The relative gain of an agent whose amount is 0. It replaces infinity, which JSON cannot store.
+# The relative gain reported for an agent that has no bandwidth but could get some. It stands for infinity,
+# which JSON cannot store.
 ENDLESS = 1e300
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Evaluate the outcome separately in each connected component.
+    """Compare the agents' bandwidths with the optimum and with their best responses, separately in each
+    connected component.
 
     Returns:
         allocation, optimal_allocation: agent -> [u_i], as reached and as centrally computed.
@@ -98,7 +101,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     off = max((abs(found["allocation"][i][0] - x) for i, x in best.items()), default=0.0)
     if run.record is not None and run.finished_components and not run.free:
         worst["overshoot"] = max(worst["overshoot"], _overshoot(run))
-    # Exclude agents that are cut off from a link, because their amount is always 0.
+    # Exclude agents that are cut off from a needed link, because their bandwidth is always 0.
     there = [i for i, x in best.items() if x]
     return {
         **found,
@@ -114,7 +117,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _gain(more: float, amount: float) -> float:
-    """Return the relative excess of ``more`` over ``amount``."""
+    """Return an agent's relative gain if its bandwidth changes from ``amount`` to ``more``."""
     return more / amount - 1.0 if amount else (ENDLESS if more else 0.0)
 
 
@@ -125,7 +128,7 @@ def _overshoot(run: FinishedRun) -> float:
 
 
 def power_mean(amounts: list[float], rho: float) -> float:
-    """Return (mean of u^rho)^(1/rho), scaled to avoid overflow.
+    """Return the power mean of the agents' bandwidths u, (mean of u^rho)^(1/rho), without overflowing.
 
     This is the geometric mean for rho = 0, and the minimum for rho = -inf.
     """

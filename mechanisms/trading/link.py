@@ -14,10 +14,10 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.trading.prices import Rule
     from vicinal.node.protocol.part import AgentConfig
 
-# Allowed rounding error when a cost is compared with the budget of 1.
+# The rounding error allowed when checking that a bid's cost is within the bidder's budget of 1.
 BUDGET = 1e-9
-# The smallest weight that a bid may have in the price update. An honest bidder would need half a million
-# links to go below it.
+# The smallest weight that a valid bid may have in a link's price update. A bidder splits a total weight of 1
+# over its links, and an honest one would need half a million links to go below this limit.
 LIGHTEST = 1e-6
 LARGEST = 1e145
 
@@ -75,7 +75,7 @@ class LinkMarket:
         self._price, self._paid, self._rest, self._fits, self.was, self.settled = known
 
     def accepts(self, bid: Sequence[Any]) -> bool:
-        """Return whether a bid is within the budget and its claimed amount is within the supply."""
+        """Return whether a bid costs at most the bidder's budget and claims at most this link's capacity."""
         cost, *rest = bid
         if not (cost is None or (type(cost) is float and 0.0 <= cost <= 1.0 + BUDGET)):
             return False
@@ -88,8 +88,9 @@ class LinkMarket:
         most = self._supply / coefficient * (1.0 + FITS)
         if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= most):
             return False
-        # Reject bids whose powers could overflow in later sums and products. The bidder's previous amount,
-        # ``claim``, has no lower bound, because honest agents may get almost nothing near rho = 1.
+        # Reject bids with numbers so extreme that later computations could overflow. The bidder's previous
+        # bandwidth, ``claim``, has no lower bound: honest agents may get almost nothing when the welfare
+        # exponent rho is near 1.
         worth = [raised(amount, -self._power), max(raised(claim, self._rho), 1.0) if claim else 1.0]
         if coefficient != 1.0:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
@@ -116,8 +117,8 @@ class LinkMarket:
         if rest:
             rest.remove(top)
         self._paid, self._rest = pooled(costs, self._power) / size, pooled(rest, self._power)
-        # In asynchronous mode a bidder's first bid can be read twice. Its amount of 1 is only a placeholder,
-        # and must not enter the price update as a demand.
+        # Detect opening bids, which can be read twice in asynchronous mode. They ask for a placeholder
+        # bandwidth of 1, which the price update must not treat as real demand.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
             self._price = self._paid  # opening bids do not respond to any price yet

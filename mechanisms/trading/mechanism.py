@@ -27,12 +27,13 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Prices involve a link's supply to the power 1 - rho. Such powers may reach exp(LARGEST), which leaves room
-# in a double for their sums and squares.
+# A bound that keeps prices from overflowing. A link's supply^(1 - rho), for the welfare exponent rho, may be
+# at most exp(LARGEST), which leaves room in a double for sums and squares.
 LARGEST = 300.0
-# The smallest allowed 1 - rho. Below it, the amounts affordable at early prices do not fit into doubles.
+# The welfare exponent rho must stay at least this far below 1. Otherwise the bandwidths that agents can
+# afford at early prices do not fit into doubles.
 NEAREST = 0.005
-# The amounts of two agents may differ by a factor of up to exp(_WIDEST) without underflow.
+# To avoid underflow, two agents' shares of a link may differ by a factor of at most exp(_WIDEST).
 _WIDEST = 400.0
 
 
@@ -97,11 +98,11 @@ class TradingPost(Mechanism):
                 size = math.log(tables.get(i, {}).get(link, 1.0))
                 sizes.setdefault(link, []).append(size)
                 logs += [size, math.log(links[link]) - size]
-        # A user's amount of a link is proportional to c^(-1 / (1 - rho)), where c is its need per job. Widely
-        # different needs therefore require rho to stay further from 1.
+        # Keep rho further from 1 if the users of a link have widely different needs. A user's share of the
+        # link is proportional to need^(-1 / (1 - rho)), which could otherwise underflow.
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
-        # The smallest amount may be a supply divided by the number of agents.
+        # Allow for bandwidths as small as a link's capacity divided by the number of agents.
         largest = max(max(logs), math.log(len(graph)) - min(logs))
         if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
             low = 1.0 - LARGEST / largest
@@ -122,7 +123,7 @@ class TradingPost(Mechanism):
         yield from self.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the quantities to display: amounts, price curves, link loads and regrets."""
+        """Yield the quantities to display: bandwidths, price curves, link loads and regrets."""
         from vicinal.mechanisms.trading import drawn
 
         yield amounts_of(found.allocation, found.optimal_allocation)
@@ -153,7 +154,7 @@ class TradingPost(Mechanism):
         )
 
     def target(self, game: Game) -> Quantity:
-        """Return the centrally computed optimal amounts."""
+        """Return each agent's optimal bandwidth, computed centrally."""
         return amounts_of({}, Bandwidth().optimum(game))
 
     workloads = later("vicinal.mechanisms.trading.simulated:WORKLOADS")

@@ -1,4 +1,4 @@
-"""Central computation of the amounts that maximise the power mean of utilities.
+"""Compute centrally the bandwidth allocation that maximises welfare, a power mean of the agents' bandwidths.
 
 With P_i the sum of q_j over agent i's links, the amounts are u_i = P_i^(-1/power), where q solves the dual:
 
@@ -49,7 +49,9 @@ def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
 
 
 def _demands(game: Game) -> dict[str, dict[str, float]]:
-    """Return agent -> link -> how much of it one job needs, for the agents and links of ``needs_of``."""
+    """Return how much of each link one job needs, as ``{agent: {link: amount}}``. The agents and links are
+    those returned by ``needs_of``.
+    """
     return {
         i: {j: game.private[i].get("coefficients", {}).get(j, 1.0) for j in links}
         for i, links in needs_of(game).items()
@@ -80,8 +82,8 @@ def solve(
     rho: float,
     coefficients: Mapping[str, Mapping[str, float]] | None = None,
 ) -> tuple[dict[str, float], dict[str, float]]:
-    """Return the agents' unique welfare-maximising amounts, and link prices at which they demand those
-    amounts. The welfare exponent rho must be below 1.
+    """Return the agents' unique welfare-maximising bandwidths, and link prices at which they demand those
+    bandwidths. The welfare exponent rho must be below 1.
 
     Args:
         coefficients: agent -> link -> how much of it one job needs; without them, 1.
@@ -111,7 +113,8 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
     """
     size = len(supplies)
     counts = np.bincount(who)
-    # Each pair of an agent's links contributes to the Hessian: one's price affects the other's demand.
+    # List all pairs of links that the same agent needs. Each pair contributes to the Hessian, because the
+    # price of one link affects the demand for the other.
     ends = np.cumsum(counts)
     couples = [
         (i, j, k)
@@ -146,7 +149,8 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
         ).astype(float)
         bend: Vector = flat.reshape(size, size) + np.diag(slack / prices)
         scale = np.sqrt(np.diag(bend))
-        # Regularise, because prices need not be unique. All optimal prices give the same amounts.
+        # Regularise the Newton system, because the optimal prices need not be unique. All of them give the
+        # same allocation.
         bend = bend / scale / scale[:, None] + ACCURACY * np.eye(size)
         step = np.linalg.solve(bend, (demand - supplies + centre / prices) / scale) / scale
         change = (centre - slack * step) / prices - slack
@@ -157,7 +161,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
                 min(0.7, 5.0 * power),
                 worth,
                 np.bincount(who, need * step[what]),
-            ),  # limit the fall of each agent's total price, because its amount is very sensitive to it
+            ),  # limit the fall of each agent's total price, to which its demand is very sensitive
         ]
         length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
         prices, slack = prices + length * step, slack + length * change

@@ -41,15 +41,16 @@ class Post:
 
     @property
     def power(self) -> float:
-        """The exponent 1 - rho that converts a bid into its cost."""
+        """The exponent 1 - rho in the cost of a bid: a bid b costs b^power."""
         return 1.0 - self.rho
 
     def _need(self, agent: str, link: str) -> float:
         return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
 
     def _weigh(self, agent: str, link: str, cost: float | None) -> float:
-        """Normalise a bid's cost to what an agent that needs one unit of the link per job would pay
-        for it.
+        """Return a bid's cost in a form that is comparable between agents with different needs.
+
+        The result is what the same bid would cost an agent that needs one unit of the link per job.
         """
         return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
 
@@ -60,7 +61,7 @@ class Post:
         return Offer(self.supplies[link] / need, others * raised(need, self.rho))
 
     def prices(self, bids: Bids) -> dict[str, float]:
-        """Return the factor q of each link's price curve q x^power; 0 if no agent pays for the link."""
+        """Return each link's price q, or 0 if no agent pays for the link. A bandwidth x costs q x^power."""
         every: dict[str, list[float | None]] = {j: [] for j in self.supplies}
         for i, own in bids.items():
             for j, cost in own.items():
@@ -91,7 +92,7 @@ class Post:
         return got
 
     def utilities(self, bids: Bids) -> dict[str, float]:
-        """Return each agent's utility, the smallest amount that it gets of a needed link."""
+        """Return each agent's utility, which is its smallest bandwidth on any link that it needs."""
         got = self.allocate(bids)
         return {i: min(got[i].get(j, 0.0) for j in self.needs[i]) for i in bids}
 
@@ -116,7 +117,9 @@ class Post:
         return best_response(self.offers(bids, agent), self.power, fits)
 
     def regrets(self, bids: Bids) -> dict[str, float]:
-        """Return each agent's gain from a best response relative to its amount; inf if the amount is 0."""
+        """Return the fraction by which each agent could raise its bandwidth with a best response. The
+        fraction is infinite for an agent without bandwidth.
+        """
         users: dict[str, dict[str, float | None]] = {j: {} for j in self.supplies}
         for i, own in bids.items():
             for j, cost in own.items():
@@ -128,7 +131,7 @@ class Post:
         return found
 
     def is_equilibrium(self, bids: Bids, tolerance: float = 1e-9) -> bool:
-        """Return whether no agent can gain more than the fraction ``tolerance`` of its amount."""
+        """Return whether no agent can raise its bandwidth by more than the fraction ``tolerance``."""
         return max(self.regrets(bids).values()) <= tolerance
 
     def is_certified(self, bids: Bids, tolerance: float = 1e-9) -> bool:

@@ -20,7 +20,8 @@ from vicinal.mechanisms.trading.bids import raised
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# A link becomes free when the fraction SLACK of its supply is unused and every bid costs less than WORTHLESS.
+# A link's price drops to 0 when the fraction SLACK of its capacity is unused and every bid on it costs less
+# than WORTHLESS.
 SLACK, WORTHLESS = 1e-6, 1e-9
 # Requests to use a link for free may exceed its supply by this fraction, so that they are not refused when
 # the link is exactly full.
@@ -93,8 +94,8 @@ class Response:
 
 
 class Curvature:
-    """A rule for updating a link's price whose step size is not proportional to the price. A price can
-    therefore fall to 0 and rise again.
+    """A price update rule that lets a link's price fall to 0 and rise again, because its steps are not
+    proportional to the price.
 
     For any weights w_ij > 0 that add up to 1 over an agent's links, convexity bounds phi(P_i) by the sum over
     j of w_ij phi(P_i + (q_j - previous q_j) / w_ij). The bound is tight at the previous prices and separates
@@ -137,9 +138,9 @@ class Curvature:
         budgets = [raised(one.amount, -power) for one in wanted]
         sides = [_side(total, one.cost, 1.0 / one.weight) for total, one in zip(budgets, wanted, strict=True)]
         sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
-        # The price that a bidder saw equals its bid's cost times the sum of its links' prices. In
-        # asynchronous mode that price may be stale. Start Newton's method at the highest price seen, where
-        # all ``terms`` are positive.
+        # Start Newton's method at the highest price that any bidder saw, where all ``terms`` are positive.
+        # Bidders may have seen stale prices in asynchronous mode. The price seen equals the bid's cost times
+        # the sum of the prices of the bidder's links.
         start = max(
             price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
         )
@@ -149,7 +150,8 @@ class Curvature:
         for _ in range(100):
             terms = [(rest + x * slope, slope) for rest, slope in sides]
             least = min(term for term, _ in terms)
-            # Rounding made the trial price x so low that a term is not positive. Move back towards the start.
+            # Through rounding, the trial price x is so low that an entry of ``terms`` is not positive. Move x
+            # back towards its starting value.
             if not least > 0.0:
                 x = 0.5 * (x + start)
                 continue
@@ -169,7 +171,8 @@ class Curvature:
 
 
 def _side(total: float, cost: float, slope: float) -> tuple[float, float]:
-    """Return the intercept and slope of a bidder's predicted total price as a function of this link's price.
+    """Predict the sum of a bidder's link prices as a linear function of this link's price. Return the
+    intercept and the slope.
 
     They are P - q / w and 1 / w, for the total price P, the link's previous price q and the bid's weight w.
     The cost of the bid is q / P.

@@ -35,8 +35,9 @@ class TradingMechanism(Section):
         return self
 
     def _response(self, defaults: int) -> str:
-        """Return the name of the price update rule. If the scenario names none, the rule is "price" when
-        ``defaults`` is 1 or a relaxation factor is set, and "auto" otherwise.
+        """Return the name of the price update rule that the scenario selects, or else the default.
+
+        The default is "price" when ``defaults`` is 1 or a relaxation factor is set, and "auto" otherwise.
         """
         if "response" not in self.model_fields_set and (defaults == 1 or self.relaxation != 1.0):
             return "price"

@@ -13,8 +13,9 @@ from vicinal.mechanisms.apex.transport import decompose, solve
 @pytest.mark.parametrize("kind", ["entropy", "log", "inv"])
 @pytest.mark.parametrize("beta", [2.0, 0.1])
 def test_a_lottery_is_the_optimum(kind, beta):
-    """Test that the regularised assignment lottery satisfies the first-order optimality conditions: each
-    entry of the objective's gradient is the sum of a row multiplier and a column multiplier.
+    """Test that the regularised assignment lottery satisfies the first-order optimality conditions.
+
+    Each entry of the objective's gradient must be the sum of a multiplier for the agent and one for the item.
     """
     rng = np.random.default_rng(0)
     weights = rng.uniform(0, 5, (3, 4, 4))

@@ -39,7 +39,7 @@ def test_one_shot_game_has_its_closed_form_at_every_belief():
     assert found.residual <= 1e-12
     assert not high.any()
     for (i, mine), (j, theirs) in itertools.product(enumerate(AT), enumerate(AT)):
-        # A low-cost agent contributes unless the other agent is likely, and expected, to contribute.
+        # A low-cost agent contributes, unless it can expect the other agent to contribute instead.
         if i == j and mine < 0.2:
             assert low[i, j] == pytest.approx(0.8 / (1.0 - mine), abs=1e-12)
         elif theirs < 0.2 and mine > theirs:

@@ -1,5 +1,6 @@
-"""Test that solving for the beliefs after off-equilibrium actions finds equilibria in a game that has none
-when such actions leave beliefs unchanged.
+"""Test the solver option that computes the agents' beliefs after an off-equilibrium action.
+
+It must find equilibria in a game that has none when such actions leave beliefs unchanged.
 """
 
 from dataclasses import replace
@@ -16,8 +17,8 @@ def test_game_refused_under_keep_is_solved_at_every_grid_point():
     )
     assert kept.verify().residual > 0.01
     assert solved.verify().residual < 1e-9
-    # Start from the belief at which the rule "keep" found no equilibrium. Recompute each action's value with
-    # the belief updates used in play, and check that no agent gains by deviating.
+    # Check independently that no agent gains by deviating, using the belief updates of actual play. Start
+    # from the belief at which the solver found no equilibrium with unexpected="keep".
     book = replace(solved, game=replace(game, prior=kept.verify().at))
     tree = reach.reach(book)
     (root,), following = tree.stages

@@ -197,8 +197,8 @@ def test_drawn_priors_of_two_are_not_identified_and_of_three_are():
 
 
 def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
-    """Test that anonymous taxes, which depend on how many agents report each type, reward truthful reports by
-    the same margin as agent-specific taxes when agents are symmetric.
+    """Test that anonymous taxes give symmetric agents as strong an incentive to be truthful as agent-specific
+    taxes do. Anonymous taxes depend on how many agents report each type.
     """
     setting, beliefs = SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((0.6, 0.4), ((0.8, 0.2), (0.3, 0.7)))
     table = tables.solve(setting, beliefs, 4)
@@ -292,8 +292,8 @@ UNIQUE = {
 
 @pytest.mark.parametrize(("agents", "types"), UNIQUE)
 def test_truth_alone_costs_room(agents, types):
-    """Test that taxes which make truthful reporting the only equilibrium reward it by the published
-    margin.
+    """Test the taxes that make truthful reporting the only equilibrium. Under them, a truthful report must
+    beat a lie by the published margin.
     """
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), UNIQUE[agents, types], strict=True):

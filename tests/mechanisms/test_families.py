@@ -21,8 +21,8 @@ OWN = Path(__file__).parent / "own"
 
 
 def small(name, plain):
-    """Return a built-in scenario's name and overrides that reduce it to few agents and rounds. The overrides
-    are empty if they would make the scenario invalid.
+    """Return a built-in scenario's name, and settings that shrink it to a few agents and rounds. No settings
+    are returned if shrinking would make the scenario invalid.
     """
     chosen = []
     if plain["topology"].get("agents", 0) > 9 and plain["topology"]["generator"] != "explicit":

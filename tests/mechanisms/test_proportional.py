@@ -23,7 +23,8 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import ScenarioError, load_scenario
 
 LOG = "two-sided-log-15"
-# The tolerance for comparing amounts with a convex solver's, whose objective is accurate to about 1e-9.
+# The tolerance for comparing traded amounts with those of a convex solver. The solver's objective value is
+# accurate to about 1e-9.
 SOLVED = 1e-6
 
 

@@ -19,7 +19,7 @@ RHOS = (-10.0, -1.0, -0.5, 0.0, 0.5, 0.9)
 
 
 def by_program(links, needs, rho):
-    """Compute the optimal amounts with a general-purpose solver."""
+    """Compute the agents' optimal bandwidths with a general-purpose solver."""
     uses = np.array([[float(j in own) for own in needs.values()] for j in links])
     supplies = np.array([*links.values()], float)
     found = minimize(
@@ -41,7 +41,7 @@ def test_the_optimum_is_that_of_a_convex_program(name, rho):
     ours, prices = optimum.solve(needs, links, rho)
     theirs = by_program(links, needs, rho)
     assert ours == pytest.approx(theirs, rel=1e-6)
-    # The link prices are scaled so that every agent's optimal amount costs exactly its budget of 1.
+    # The link prices are scaled so that every agent's optimal bandwidth costs exactly its budget of 1.
     for i, own in needs.items():
         assert math.fsum(prices[j] for j in own) * ours[i] ** (1.0 - rho) == pytest.approx(1.0, abs=1e-9)
 

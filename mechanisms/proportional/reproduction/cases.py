@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 SUPPLIERS = (2, 10, 100)
 CONSUMERS = (2, 4, 10, 30, 100, 300)
-# Kuleshov and Vetta give this as the worst welfare ratio with a single consumer. It is actually the slope of
-# the marginal cost at which the worst ratio occurs.
+# The value that Kuleshov and Vetta publish as the worst ratio of equilibrium to optimal welfare with one
+# consumer. The value is in fact the slope of the marginal cost in that worst case, not the ratio.
 PRINTED = math.sqrt(3.0) - 1.0
 SLOPES = (0.45, 0.55, 0.65, PRINTED, 0.8, 0.9, 1.0, 1.15)
 MANY = 1000  # With this many suppliers and one consumer, the welfare ratio falls below the published bound.

@@ -30,7 +30,7 @@ _STYLE = {
     "axes.linewidth": 0.7,
 }
 _INCHES = (7.2, 3.3)
-# The worst welfare ratio of a monopsony with many suppliers.
+# The worst ratio of equilibrium to optimal welfare with one consumer and many suppliers.
 MONOPSONY = (2.0 + 3.0**0.5) / 3.0**1.5
 
 
@@ -112,14 +112,16 @@ def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
 
 
 def _many(slope: float) -> float:
-    """Return the monopsony's welfare ratio in the limit of infinitely many suppliers."""
+    """Return the ratio of equilibrium to optimal welfare with one consumer and infinitely many suppliers."""
     s = 1.0 / (1.0 + slope)
     best = 1.0 - slope / 2.0 if slope <= 1.0 else 0.5 / slope
     return 0.5 * s * (1.0 + s) / best
 
 
 def costs(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """Plot the welfare ratio for concave marginal costs and for price exponents above 1."""
+    """Plot the ratio of equilibrium to optimal welfare for concave marginal costs, and for pricing rules with
+    an exponent above 1.
+    """
     left, right = figure.subplots(1, 2)
     monomial = of(runs, "monomial")
     _line(left, monomial, 0, "")

@@ -74,7 +74,9 @@ def crowded(
 
 
 def worst(suppliers: int, consumers: int) -> dict[str, Own]:
-    """Build the market that comes closest to the worst welfare ratio for this many suppliers."""
+    """Build the market with this many suppliers whose equilibrium welfare comes closest to the proved lower
+    bound.
+    """
     supply, price = worst_market(suppliers)
     return crowded(suppliers, consumers, price, supply)
 
@@ -85,8 +87,8 @@ def monopsony(suppliers: int, slope: float) -> dict[str, Own]:
 
 
 def monomial(d: float) -> tuple[float, float, float]:
-    """Return the price, supply and welfare ratio of the least efficient large market in which supplying an
-    amount s costs a multiple of s^(1+1/d).
+    """Find the least efficient large market in which supplying an amount s costs a multiple of s^(1+1/d).
+    Return its price, its supply per supplier and its ratio of equilibrium to optimal welfare.
     """
 
     def ratio(p: float, s: float) -> float:
@@ -98,8 +100,8 @@ def monomial(d: float) -> tuple[float, float, float]:
 
 
 def smooth(c: float) -> tuple[float, float, float]:
-    """Return the price, supply and welfare ratio of the least efficient large market with quadratic costs,
-    when the price is the bid per unit raised to the power c.
+    """Find the least efficient large market with quadratic costs and the pricing rule (bid per unit)^c.
+    Return its price, its supply per supplier and its ratio of equilibrium to optimal welfare.
     """
 
     def ratio(p: float, s: float) -> float:
@@ -113,7 +115,11 @@ def smooth(c: float) -> tuple[float, float, float]:
 def _least(
     ratio: Callable[[float, float], float], lowest: Callable[[float], float]
 ) -> tuple[float, float, float]:
-    """Minimise ``ratio`` over 0 < p < 1 and lowest(p) <= s <= 1 by refining a grid."""
+    """Find the price p and the supply s that minimise the welfare ratio ``ratio(p, s)``. Return p, s and the
+    minimum.
+
+    The search refines a grid over 0 < p < 1 and lowest(p) <= s <= 1.
+    """
     (p_low, p_high), (part_low, part_high) = (1e-3, 1.0 - 1e-3), (1e-6, 1.0)
     best = (math.inf, 0.5, 1.0)
     for _ in range(12):

@@ -39,8 +39,10 @@ def of(runs: Sequence[MarketRun], family: str, market: str | None = None) -> dic
 
 
 def limit(ratios: dict[float, float]) -> float:
-    """Estimate the welfare ratio for infinitely many consumers. This extrapolates from the two largest
-    numbers of consumers Q in ``ratios``, assuming convergence like 1/(Q-1).
+    """Estimate the ratio of equilibrium to optimal welfare for infinitely many consumers.
+
+    This extrapolates from the two largest markets in ``ratios``, assuming that the error with Q consumers is
+    proportional to 1/(Q-1).
     """
     (q, first), (more, second) = sorted(ratios.items())[-2:]
     return ((more - 1) * second - (q - 1) * first) / (more - q)

@@ -29,8 +29,9 @@ class _Round(NamedTuple):
 
 
 class Bidders:
-    """The bidding state of n agents with m bids in total, stored in arrays. A bid whose cost is nan is a
-    request to use the link for free (Plaut's special bid beta).
+    """The bidding state of n agents with m bids in total, stored in arrays.
+
+    A bid whose cost is nan is a request to use the link for free (Plaut's special bid beta).
 
     Args:
         contract: the public rules.

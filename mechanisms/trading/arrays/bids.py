@@ -27,15 +27,17 @@ def raised(base: Vector, exponent: float) -> Vector:
 
 
 def pooled(links: Segments, costs: Vector, power: float) -> Vector:
-    """Return, for each link, what the sum of its bids would cost as one bid. A bid b costs b^power."""
+    """Merge the bids on each link into one bid equal to their sum, and return the cost of each merged bid. A
+    bid b costs b^power.
+    """
     top = links.max(costs, 0.0)
     parts = raised(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
     return top * raised(links.sum(parts), power)
 
 
 def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """Return the most bandwidth (a supremum) that each agent can get on all its needed links at once, while
-    the competing bids stay fixed.
+    """Return the maximum bandwidth (a supremum) that each agent can get on all its needed links at once,
+    while the competing bids stay fixed.
     """
     contested = others != 0.0
     cap = agents.min(np.where(contested, np.inf, supply))

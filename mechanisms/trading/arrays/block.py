@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, Outside
 
-# Groups with fewer agents than this run faster one agent at a time, because a vectorised round makes about a
-# thousand NumPy calls.
+# The minimum number of agents for which vectorising pays off. Smaller groups run one agent at a time, because
+# a vectorised round makes about a thousand NumPy calls.
 FEWEST = 48
 BIDS, PRICES = "bids+counters", "prices+counters"
 

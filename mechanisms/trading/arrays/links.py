@@ -34,8 +34,9 @@ class Links:
         self._price: Vector | None = None
         self.was = self._paid = self._rest = np.zeros(len(supply))
         self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)
-        # ``_dormant`` is each link's last price before it became free. ``_before`` and ``_theta`` are the
-        # last price before extrapolation and the parameter theta of Nesterov momentum.
+        # ``_dormant`` is each link's last price before the price fell to 0. The other two arrays serve
+        # Nesterov momentum: ``_before`` is the last price before extrapolation, and ``_theta`` the momentum
+        # parameter.
         self._dormant = np.zeros(len(supply))
         self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
 
@@ -59,7 +60,7 @@ class Links:
         self._close(links, bids[:, 3], before)
         highest = np.flatnonzero(costs == links.max(costs)[links.owner])
         rest = costs.copy()
-        # Remove only one highest bid per link, even if several are tied.
+        # Combine all bids on each link except the highest. If several tie for highest, leave out only one.
         rest[highest[np.unique(links.owner[highest], return_index=True)[1]]] = 0.0
         self._paid = pooled(links, costs, self._power) / raised(self._supply, self._power)
         self._rest = pooled(links, rest, self._power)
@@ -114,8 +115,10 @@ class Links:
 def _minimum(
     links: Segments, price: Vector, supply: Vector, bids: tuple[Vector, Vector, Vector], power: float
 ) -> Vector:
-    """Return the next price of each link under the curvature rule, as ``Curvature._minimum`` does for one
-    link. A link is dropped from the arrays once its Newton iteration has converged.
+    """Return the next price of each link, at which its bidders' predicted demand equals its supply.
+
+    This is ``Curvature._minimum`` on arrays. A link is dropped from the arrays once its Newton iteration has
+    converged.
     """
     costs, amount, weight = bids
     budgets, slopes = raised(amount, -power), 1.0 / weight

@@ -135,8 +135,9 @@ class MarketBatch:
         self._bids = self._bidders.bids()
 
     def close(self) -> tuple[ClosedRound, Flags]:
-        """Return the outcome of the second to last bidding round, which is the latest that is fully known,
-        and a flag per agent that tells whether it had converged in that round.
+        """Return the outcome of the latest fully known bidding round, and which agents had converged in it.
+
+        That round is the second to last.
         """
         bidders, links = self._bidders, self._links
         columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret

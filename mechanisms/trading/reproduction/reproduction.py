@@ -24,7 +24,7 @@ RHOS = (-10.0, -1.0, -0.5, 0.0, 0.4, 0.5, 0.9, 0.99)
 QUICK = (-1.0, 0.0, 0.5)
 TOLERANCE = 1e-7
 ACCURACY = 1e-5
-# The largest difference at which an amount still matches the published one.
+# The tolerance for comparing an agent's bandwidth with the published value.
 PRINTED = 1e-3
 
 
@@ -43,7 +43,9 @@ class Pair:
     lie: Mapping[str, Any]
 
     def amounts(self) -> tuple[float, float]:
-        """Return agent 4's amount in the truthful run and in the run with the misreport."""
+        """Return the bandwidth of agent 4, first in the truthful run and then in the run where it
+        misreports.
+        """
         return self.truth["allocation"]["a4"][0], self.lie["allocation"]["a4"][0]
 
 
@@ -100,7 +102,9 @@ class Plaut:
 
 
 def name_of(rho: float) -> str:
-    """Return the name prefix of the directories of the truthful and the misreporting run for this rho."""
+    """Return the common prefix of the two run directories, truthful and misreporting, for the
+    exponent rho.
+    """
     return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
 
 

@@ -189,9 +189,9 @@ def test_overstating_pays_only_during_the_search():
     report = experiment(stage, DeviateOptions(("a",), "overstate", (1.5,)))
     # When honest, generator a sells 5 units at the price 10.
     assert report.honest.payoffs["a"] == pytest.approx(25, abs=1e-3)
-    # If it overstates its costs during the price search, it sells 4 units at the price 12.
+    # If generator a overstates its costs during the price search, it sells 4 units at the price 12.
     assert report.points[-1].learning.payoffs["a"] == pytest.approx(32, abs=1e-3)
-    # If it overstates its costs while the price stays at 10, it sells only 10/3 units and earns less.
+    # If generator a overstates its costs at the fixed price 10, it sells only 10/3 units and earns less.
     assert report.points[-1].held["a"] == pytest.approx(-25 / 9, abs=1e-3)
 
 
