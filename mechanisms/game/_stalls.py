@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Factory, Protocol
 
-# Agents give up once exact arithmetic would have reduced the initial error by this factor. It is eight orders
-# of magnitude below double precision, so any remaining residual is rounding.
+# This factor sets the round limit: agents give up once exact arithmetic would have shrunk the initial error
+# by it. It is eight orders of magnitude below double precision, so any remaining error is due to rounding.
 _REDUCTION = 1e-24
 _FEWEST_ROUNDS = 1000
 _REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
@@ -31,8 +31,8 @@ def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> 
     """
     if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
         return None
-    # On a tree, the norm for a factor of 1/2 differs from the residual's by up to 2^D. The 10 D extra rounds
-    # cover that difference and the stopping rule.
+    # Add ten rounds per hop of the diameter, for the stopping rule and for a difference between norms. On a
+    # tree, the norm in which a round halves the error can differ from the residual's norm by 2^diameter.
     gap = 1.0 - max(bound, 0.5)
     rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
     match rules["learning"]:
@@ -53,8 +53,9 @@ def mark_stalled(played: PlayResult, limit: int | None) -> PlayResult:
 
 
 class AsynchronousStalls:
-    """Stall detection for asynchronous play. It wraps an agent's play and its stopping rule, so that after a
-    stall all agents give up in the same round of the stopping rule.
+    """A detector that makes all agents give up together when asynchronous play stops making progress.
+
+    It wraps an agent's play and stopping rule, so that the agents stop in the same round of that rule.
 
     A proved contraction makes at least one step per round of the stopping rule, so ``sufficient_rounds``
     applies. Without a proof, a ``ProgressMonitor`` follows the demands.

@@ -75,8 +75,8 @@ def supervise(
             if peak > PROGRESS * previous:
                 break
             peak, previous = 0.0, peak
-    # Play has stalled, so run one last round to get a result. A protocol that sends no data replaces the
-    # stopping rule. That protocol takes no snapshots, so the last round is never saved.
+    # Play has stalled, so run one last round to get a result. This round is never saved for crash recovery,
+    # because the stopping rule is replaced by an empty protocol that takes no snapshots.
     played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
     return replace(played, satisfied=False, stalled=reason)

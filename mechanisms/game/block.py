@@ -37,8 +37,8 @@ Counted = tuple[int, int]
 
 
 class ContractBatch(Interface[View]):
-    """The contracts (allocation and tax rules) of a group of n agents, called members. Each method is the
-    vectorised form of a ``Contract`` method.
+    """The interface for evaluating the allocation and tax rules of a group of n agents (the members) at once.
+    Each method is the vectorised form of a ``Contract`` method.
 
     The argument ``said`` holds all members' messages in one array, whose shape the mechanism chooses.
     """
@@ -64,15 +64,17 @@ class ContractBatch(Interface[View]):
         ...
 
     def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
-        """Return the distance between each agent's message and its best response, shape (n,)."""
+        """Return the distance between each agent's message and its best response, as one number per agent."""
         ...
 
     def size(self, said: Matrix) -> Vector:
-        """Return the norm of each message, shape (n,)."""
+        """Return the norm of each agent's message, as one number per agent."""
         ...
 
     def outcomes(self, said: Matrix, view: View) -> tuple[Matrix, Matrix, Vector]:
-        """Return allocations and prices, shapes (n, K), and taxes, shape (n,)."""
+        """Return the allocations, prices and taxes of the group's agents. Allocations and prices have the
+        shape (agents, goods), and taxes have one entry per agent.
+        """
         ...
 
 

@@ -1,4 +1,6 @@
-"""The result type of the goods mechanisms, and the amount that their error tolerance is relative to."""
+"""The result type of the goods mechanisms, with helpers that read the size and scale of a problem from its
+public rules.
+"""
 
 from __future__ import annotations
 
@@ -61,11 +63,12 @@ def goods_of(rules: Mapping[str, Any]) -> int:
 
 
 def scale_of(rules: Mapping[str, Any], agents: int) -> float:
-    """Return the amount that ``stopping.tolerance`` is relative to.
+    """Return the reference quantity of goods by which ``stopping.tolerance`` is multiplied to give the
+    allowed allocation error.
 
-    The default for private goods is max |c| / N. Some agent gets at least that much, so the tolerance also
-    holds relative to the largest share. The default for a public good is 1, because its optimum is unknown in
-    advance.
+    The default for private goods is an equal share of the largest absolute capacity. Some agent gets at least
+    that much, so the tolerance also holds relative to the largest share. The default for a public good is 1,
+    because its optimum is unknown in advance.
     """
     given = rules["stopping"].get("scale")
     if given is not None:

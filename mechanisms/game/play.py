@@ -33,7 +33,8 @@ Answering = Callable[["Contract[Any]"], Answer]
 # because best responses could otherwise cycle between adjacent floats for ever.
 ROUNDING = 16 * float(np.finfo(np.float64).eps)
 
-# Play counts as diverged at this message size. Sums of squares still fit into a float64 there.
+# Play counts as diverged once a message's norm grows to this value. The limit is low enough that sums of
+# squared message entries do not overflow a float64.
 DIVERGED = 1e100
 
 
@@ -187,7 +188,8 @@ def measurements(outcome: Outcome, residual: float) -> dict[str, float]:
 
 
 def threshold(tolerance: float, scale: float, bound: float, amplification: float) -> float:
-    """Return the residual that guarantees an allocation within ``tolerance * scale`` of the optimum.
+    """Return how close all messages must be to their best responses to guarantee an allocation within
+    ``tolerance * scale`` of the optimum.
 
     If max |beta(m) - m| <= r over all agents and beta contracts by ``bound``, then m and all later profiles
     are within r / (1 - bound) of the equilibrium in the maximum norm. The allocation error is at most

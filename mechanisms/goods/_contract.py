@@ -20,7 +20,7 @@ class GoodsContract(Contract[Any], Protocol):
     rows relay demands.
     """
 
-    utility: Utility  # writable, unlike in ``Contract``
+    utility: Utility  # Redeclared to make this attribute writable. It is read-only in ``Contract``.
 
     @property
     def delta(self) -> Vector | float:
@@ -28,7 +28,7 @@ class GoodsContract(Contract[Any], Protocol):
 
     @property
     def slope(self) -> Vector:
-        """The derivative of the allocation with respect to the agent's demand, shape (K,)."""
+        """The derivative of the agent's allocation with respect to its demand, for each good."""
 
     @property
     def repeated(self) -> NDArray[Any]:

@@ -14,8 +14,8 @@ def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]
     use = {}
     for k, capacity in enumerate(game.rules.get("capacities", ())):
         total = math.fsum(result["allocation"][k] for result in results.values())
-        # A negative capacity is an amount that the agents must supply. Flip the signs, so that supplying it
-        # twice counts as exceeding the capacity.
+        # A negative capacity is a quantity of a good that the agents must supply. Flip its sign, so that
+        # supplying too much counts as exceeding the capacity.
         demand = capacity < 0 and not game.rules.get("at_most")
         use[f"good {k}"] = (-total, -capacity) if demand else (total, capacity)
     return use

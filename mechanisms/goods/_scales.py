@@ -1,5 +1,5 @@
-"""The typical amount and price of an allocation problem. Defaults that are measured in goods or money are
-derived from these two scales.
+"""Estimation of the typical share and price in an allocation problem. Default settings that have a unit of
+goods or money are derived from these two scales.
 
 Every agent contributes a few numbers per good. Their maxima travel with the messages that explore the
 network, so agreeing on them takes no extra round.
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-# When messages relay every agent's demand, best-response play has one step size for all agents and goods.
-# Play becomes too slow when the largest curvature of a utility exceeds the smallest by more than this factor.
+# The ratio of the utilities' largest to smallest curvature above which best-response play counts as too slow.
+# It applies when messages relay every agent's demand, because all agents and goods then share one step size.
 MAX_SPREAD = 1000.0
 # An optimal amount or price below this fraction of the problem's typical value counts as negligible. Errors
 # are then measured against a reference derived from the typical value, to avoid dividing by almost 0.
@@ -52,22 +52,26 @@ class Scales:
 
     @property
     def penalty(self) -> Vector:
-        """The weight of the squared terms of the tax, in money per squared amount."""
+        """The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of each
+        good.
+        """
         return self.price / self.amount
 
     @property
     def least_price(self) -> Vector:
-        """The price that price errors are measured relative to when the optimal price is about zero."""
+        """The denominator of relative price errors when the optimal price is about zero."""
         return np.asarray(np.maximum(self.curvature * self.amount, NEGLIGIBLE * self.price))
 
     @property
     def least_payment(self) -> float:
-        """The payment that tax errors are measured relative to when almost no money changes hands."""
+        """The denominator of relative tax errors when almost no money changes hands."""
         return float((self.least_price * self.amount).sum())
 
     def complete(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the rules with a missing ``stopping.scale`` set to the largest typical amount. Rules that
-        already have a scale, or that have no ``solver`` key, are returned unchanged.
+        """Return the public rules with a default for ``stopping.scale``: the largest typical share of any
+        good.
+
+        Rules that already have a scale, or that have no ``solver`` key, are returned unchanged.
         """
         if "solver" not in rules or rules["stopping"].get("scale") is not None:
             return rules
@@ -100,7 +104,8 @@ def contribute(utility: Utility) -> Numbers:
 
 
 def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
-    """Compute the problem's typical amount and price, and choose between best response and the price search.
+    """Compute the problem's typical share and price, and choose between best response and the price search.
+
     ``maxima`` is the element-wise maximum of ``contribute`` over all agents.
     """
     coupled, linear = maxima[:2]
@@ -108,14 +113,16 @@ def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     flattest = 1.0 / np.where(response > 0.0, response, np.inf)
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
-    # A capacity that is only an upper limit may be far larger than the shares that the agents want.
+    # A capacity that need not be used up may far exceed demand, so limit the typical share to what the agents
+    # want or are allowed to take.
     if rules.get("at_most"):
         satiation = slope * response * (not linear)
         share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
     # A capacity can be almost 0, such as 0.1 + 0.2 - 0.3, while agents trade large amounts with each other.
     # Keep the typical share from becoming that small.
     share = np.where(share > 0.0, np.maximum(share, 1e-6 * np.minimum(wanted, supply)), 0.0)
-    # The last fallback, 1, applies only if all data are 0. The optimum is then 0, whatever the unit.
+    # The typical share falls back to 1 only if all estimates of it are 0. The optimum is then 0, so this
+    # arbitrary value does no harm.
     amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
     price = _first_positive(np.maximum(slope, flattest * amount), 1.0)
     tables = "variant" not in rules
@@ -137,7 +144,9 @@ def may_search(rules: Mapping[str, Any]) -> bool:
 
 
 def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Scales:
-    """Compute centrally the typical amount and price on which agents with these utilities will agree."""
+    """Compute centrally the typical share and price on which agents with these utility functions
+    will agree.
+    """
     maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
     return derive(tuple(maxima.tolist()), rules, len(own))
 

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# Curvatures of utilities lie between 1/eta and eta. An eta up to this value is taken to mean that they are
-# near 1 in the scenario's units, as the thesis assumes. A larger eta does not indicate their magnitude.
+# The largest curvature bound eta for which the fixed constants of the thesis are used by default. They assume
+# curvatures near 1 in the scenario's units, which a wider range (1/eta, eta) does not indicate.
 INFORMATIVE_ETA = 1000.0
 
 
@@ -52,7 +52,9 @@ def may_search(spec: Scenario) -> bool:
 
 
 def require_search(spec: Scenario, key: str, got: str) -> None:
-    """Raise Invalid about ``key`` unless the scenario allows the price search."""
+    """Reject the setting ``key``, which needs the price search, if the scenario does not allow that search.
+    The exception is ``Invalid``.
+    """
     if not may_search(spec):
         setting = _best_response_setting(spec) or 'mechanism.solver = "auto"'
         raise invalid(key, got, f"{setting}, because only the price search solves such a problem")

@@ -192,8 +192,8 @@ def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame
     # This factor converts an error in the messages into a bound on the allocation error.
     amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
     factor = certificate.bound if certificate.guaranteed else SUPPOSED
-    # The convergence test looks at single message entries, but the block norm takes the Euclidean length over
-    # K goods. In that norm the threshold must therefore be divided by sqrt(K).
+    # Tighten the convergence threshold by sqrt(number of goods) if errors are Euclidean lengths over all
+    # goods (the block norm), because the convergence test looks only at single message entries.
     lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
     accuracy = (stopping["tolerance"], scale_of(rules, n))
     rest = ConvergenceTest(

@@ -123,7 +123,8 @@ class _Tables:
         return self._rules.accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
-        """Decode the neighbours' messages for all n agents in the group, as ``Proxies.view`` does for one.
+        """Decode the neighbours' messages for every agent in the group, as ``Proxies.view`` does for one
+        agent.
 
         In the result, ``targets`` has shape (n, N, K) and the other fields have shape (n, K).
         """

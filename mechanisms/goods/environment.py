@@ -1,4 +1,6 @@
-"""The environments of private and public goods."""
+"""The environments for private and public goods, which define the agents' utilities and the optimal
+allocation.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +88,7 @@ class PrivateGoodsEnvironment(Environment):
         return {i: x.tolist() for i, x in best.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the agent's utility v_i(x_i) for these amounts."""
+        """Return the agent's utility from receiving these quantities of the goods."""
         import numpy as np
 
         from vicinal.node.utilities import build

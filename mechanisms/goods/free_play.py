@@ -44,7 +44,8 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Other dynamics average past messages, and such an average would depend on how often each agent runs.
+        # Refuse dynamics that average past messages, because the average would depend on how often each agent
+        # runs.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
@@ -52,7 +53,8 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     stalls = AsynchronousStalls(rules)
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),
-        # The accuracy proof in ``free_play`` needs stop counters that cover one hop more than the diameter.
+        # Give the stopping rule a diameter one larger than the true one, as the accuracy proof in
+        # ``free_play`` requires.
         rule=lambda table, state: stalls.watch_rule(
             partial(counters, table.routes.diameter + 1),
             table.certificate.bound,

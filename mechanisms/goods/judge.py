@@ -289,7 +289,8 @@ def _hold(
 
 
 def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
-    """Return the amount that allocation errors are divided by, and the largest relative error allowed.
+    """Return the reference share by which allocation errors are divided, and the largest relative error
+    allowed.
 
     The agents promise an accuracy relative to ``stopping.scale``. Errors are reported relative to the largest
     optimal share, unless that is negligible.

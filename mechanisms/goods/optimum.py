@@ -92,13 +92,17 @@ class GoodsProblem(abc.ABC):
     def _solve(
         self, total: Callable[[Vector], Vector], wanted: Vector, slopes: tuple[Vector, Vector], start: Vector
     ) -> Vector:
-        """Solve total(z) = wanted for z. ``total`` is the gradient of a concave function, and ``slopes``
-        holds the lower and upper bounds on that function's curvature.
+        """Find the point at which the function ``total`` equals ``wanted``.
+
+        ``total`` must be the gradient of a concave function. ``slopes`` holds the lower and upper bounds on
+        that function's curvature.
         """
         ridge = np.zeros(self.goods)
-        # Rounding limits the accuracy of a sum to about machine epsilon times the size of its terms.
+        # Ask the solver only for the accuracy that rounding allows: machine epsilon times the size of the
+        # terms.
         accuracy = EPS * (np.abs(wanted) + np.abs(total(start)))
-        # An agent's demand is found by inverting its gradient numerically, which adds noise to the sum.
+        # Tell the solver how noisy total demand can be, since each agent's demand is itself found
+        # numerically.
         noise = TOLERANCE * (1.0 + float(np.abs(start).max())) * float(slopes[1].max())
         if all(utility.separable for utility in self.utilities.values()):
             return invert_separable(total, wanted, ridge, slopes, start, accuracy, noise)
@@ -107,7 +111,9 @@ class GoodsProblem(abc.ABC):
 
 
 class PrivateGoodsProblem(GoodsProblem):
-    """K divisible private goods: max sum v_i(x_i) subject to sum x_i = c (thesis section 4.2.1, (4.4)).
+    """The problem of dividing K private goods among the agents so that their total utility is maximal.
+
+    It is max sum v_i(x_i) subject to sum x_i = c (thesis section 4.2.1, (4.4)).
 
     Neither x nor the multiplier is sign-constrained.
 
@@ -126,7 +132,7 @@ class PrivateGoodsProblem(GoodsProblem):
 
     def optimum(self) -> Optimum:
         """Return the optimal allocation, at which every agent's marginal value equals one common price and
-        the shares add up to the capacities: grad v_i(x_i) = lambda and sum x_i = c.
+        the shares add up to the capacities.
 
         Raises:
             UtilityError: naming the agent, if a utility violates its interface.
@@ -163,11 +169,14 @@ class PrivateGoodsProblem(GoodsProblem):
 
     def _multiplier(self) -> Vector:
         diagonals, forms = _quadratics(self.utilities.values())
-        if diagonals is not None:  # demand is x_i = a_i (sigma_i - lambda) with a_i = -1/v_i''
+        # Separable quadratic utilities give a closed form, because each demand is linear in the price:
+        # (marginal value at 0 - price) / curvature.
+        if diagonals is not None:
             weights = [-0.5 / u.theta for u in diagonals]
             intercepts = [a * u.sigma for a, u in zip(weights, diagonals, strict=True)]
             return (_exact_sum(intercepts) - self.capacities) / _exact_sum(weights)
-        if forms is not None:  # Demand is x_i = a_i (sigma_i - lambda), with the matrix a_i = (-Hess v_i)^-1.
+        # Other quadratic utilities also give linear demands, with the negated Hessian as the curvature.
+        if forms is not None:
             inverses = [np.asarray(np.linalg.inv(h)) for h, _ in forms]
             intercepts = [a @ sigma for a, (_, sigma) in zip(inverses, forms, strict=True)]
             return _linear(_exact_sum(inverses), _exact_sum(intercepts) - self.capacities)
@@ -232,10 +241,10 @@ class PublicGoodsProblem(GoodsProblem):
 def _quadratics(
     utilities: Iterable[Utility],
 ) -> tuple[list[Quadratic] | None, list[tuple[Matrix, Vector]] | None]:
-    """Return two lists that describe quadratic utilities, for the closed-form optimum. The first holds them
-    as separable ``Quadratic`` objects, and the second as pairs (-Hess v, grad v(0)).
+    """Extract the coefficients of quadratic utilities, from which the optimum is computed in closed form.
 
-    Each list is None unless every utility has that form.
+    Return two lists. The first holds the utilities as separable ``Quadratic`` objects, and the second as
+    pairs (-Hess v, grad v(0)). Each list is None unless every utility has that form.
     """
     diagonals, forms = [], []
     for utility in utilities:
@@ -250,7 +259,7 @@ def _quadratics(
 
 
 def _linear(matrix: Matrix, wanted: Vector) -> Vector:
-    """Solve matrix z = wanted with one step of iterative refinement."""
+    """Solve the linear system ``matrix @ z = wanted`` for z, with one step of iterative refinement."""
     z = np.linalg.solve(matrix, wanted)
     return np.asarray(z + np.linalg.solve(matrix, wanted - matrix @ z))
 

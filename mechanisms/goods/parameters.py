@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.node.utilities import Utility
 
-# A relayed demand is damped by xi at each hop, so decoding multiplies it by up to xi^-diameter. This limit on
-# that factor keeps decoded demands and their squares in the tax from overflowing.
+# The maximum factor by which decoding may multiply a relayed demand to undo its damping (xi^-diameter). The
+# limit keeps decoded demands, and their squares in the tax, from overflowing.
 _LARGEST_DECODING = 1e100
 
 

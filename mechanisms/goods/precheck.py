@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 
-# If the contraction bound is needed only for display, it is skipped above this many agents, where computing
-# it takes seconds.
+# The maximum number of agents for which the contraction bound is computed just for display. Larger networks
+# would take seconds.
 CERTIFIED = 200
 
 
@@ -87,8 +87,9 @@ def outlook(game: Game) -> ContractionEstimate:
 
 
 def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
-    """Check before a run that repeated best response is a contraction. For settings in which it always is,
-    return None unless ``thorough`` asks for the bound anyway.
+    """Check before a run that repeated best response is a contraction, and therefore converges.
+
+    If the settings alone guarantee this, return None unless ``thorough`` asks for the bound anyway.
     """
     if reason := search_reason(game.rules, game.private.values()):
         return Precheck(facts={"solver": f"price-search, because {reason}"})
@@ -177,8 +178,10 @@ def _hessian(utility: Utility) -> Matrix:
 def _coefficients(
     mechanism: str, curvature: Matrix, n: int, xi: float, delta: float
 ) -> tuple[Matrix, Matrix]:
-    """Return the derivatives of an agent's best-response demand with respect to another agent's demand (C_i)
-    and its own earlier demand (E_i). See ``spectral_radius``, where H_i is ``curvature``.
+    """Return the derivatives of an agent's best-response demand with respect to another agent's demand and to
+    its own earlier demand.
+
+    These are C_i and E_i in ``spectral_radius``, where H_i is ``curvature``.
     """
     one = np.eye(len(curvature))
     if mechanism == "private-goods":

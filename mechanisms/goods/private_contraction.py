@@ -40,9 +40,8 @@ if TYPE_CHECKING:
 
     Ratio = Callable[[Routes, float], float]
 
-# Best response contracts if the price scale delta exceeds N a_hi / 2, where a_hi is the largest -1/v''. The
-# tuned delta is larger by this fraction, which keeps the bound clear of 1 and costs two per cent of the
-# speed.
+# The tuned price scale exceeds the minimum needed for convergence by this fraction. The margin keeps the
+# contraction bound clear of 1 and costs two per cent of the speed. See ``tuned_delta`` for the minimum.
 MARGIN = 0.02
 
 MAXIMUM_NORM = "maximum norm over all messages"
@@ -65,7 +64,9 @@ class Condition(Protocol):
     QUANTITY: str
 
     def curvature_range(self, curvature: tuple[Vector, Vector]) -> tuple[float, float]:
-        """Return the lowest and highest curvature over all goods, given bounds on -v'' of shape (K,)."""
+        """Return a utility's lowest and highest curvature over all goods, given bounds on its negated second
+        derivative for each good.
+        """
 
     def row_bound(
         self, routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
@@ -78,13 +79,14 @@ class Condition(Protocol):
         """Return a small price scale at which the dynamics contract for every curvature <= high."""
 
     def best_eps(self, routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-        """Return the largest eps = 1 - xi at which this agent's ``row_bound`` is at most the damping xi.
-        Return 0 if there is none.
+        """Return eps = 1 - xi for the damping factor xi that gives this agent its best contraction bound.
+
+        This is the largest eps at which ``row_bound`` is at most xi, or 0 if there is none.
         """
 
     def proof_eps(self, agents: int, halvings: int) -> float:
-        """Return the convergence proof's initial eps, halved ``halvings`` times. The damping is xi
-        = 1 - eps.
+        """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. The result is
+        the proof's initial eps, halved ``halvings`` times.
         """
 
     def proof_halvings(self, routes: Routes, eta: float) -> int:
@@ -93,8 +95,11 @@ class Condition(Protocol):
         """
 
     def proof_ratio(self, routes: Routes, eps: float) -> float:
-        """Return this agent's ratio R_i. The convergence proof requires eta^2 < R_i (1 - eps), where eta
-        bounds the curvatures, and derives the price scale from the smallest R_i.
+        """Return this agent's input to the choice of damping and price scale in the thesis' convergence
+        proof.
+
+        The input is a ratio R_i. The proof requires eta^2 < R_i (1 - eps), where eta bounds the curvatures,
+        and derives the price scale from the smallest R_i.
         """
 
     def proof_delta(self, agents: int, ratio: float) -> float:
@@ -112,8 +117,9 @@ class Condition(Protocol):
 
 
 def excess(routes: Routes, eps: float) -> float:
-    """Return the amount by which ``weight_sum`` exceeds N-1, its value without damping. The result is of
-    order eps, so it is computed directly to avoid cancellation.
+    """Return how far ``weight_sum`` exceeds its value without damping, which is the number of other agents.
+
+    The result is of order eps, so it is computed directly to avoid cancellation.
     """
     return math.fsum(np.expm1(-routes.exponents() * math.log1p(-eps)).tolist())
 
@@ -127,7 +133,8 @@ def weight_sum(routes: Routes, eps: float) -> float:
 
 
 def largest_eps(bound: Callable[[float], float]) -> float:
-    """Solve bound(eps) = 1 - eps for an increasing function ``bound``. Return 0 if it always exceeds 1 - eps.
+    """Find the eps at which an agent's contraction bound ``bound(eps)`` equals the damping factor 1 - eps.
+    Return 0 if the bound is always larger. ``bound`` must be increasing.
 
     max(1 - eps, bound) is smallest there, so the minimum of these eps over all agents minimises the bound of
     the whole network, which then equals xi.
@@ -149,8 +156,10 @@ def largest_eps(bound: Callable[[float], float]) -> float:
 
 
 def first_halving(routes: Routes, eta: float, eps_after: Callable[[int], float], ratio: Ratio) -> int:
-    """Return how often eps must be halved until the convergence proof's condition eta^2 < R_i (1 - eps)
-    holds, but at most 60. The function ``ratio`` computes R_i.
+    """Return how often eps (1 minus the damping factor) must be halved until an agent meets the condition of
+    the thesis' convergence proof. The result is at most 60.
+
+    The condition is eta^2 < R_i (1 - eps), and the function ``ratio`` computes R_i.
 
     R_i (1 - eps) falls in eps, so the network's number is the largest of these. After 60 halvings 1 - eps is
     1 in double precision, and so is the bound: there is no guarantee then.
@@ -168,14 +177,19 @@ QUANTITY = "-1/v''"
 
 
 def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
-    """Return the lowest and highest a = -1/v'' over all goods, given bounds on -v'' of shape (K,)."""
+    """Return a utility's lowest and highest inverse curvature over all goods, given bounds on its curvature
+    for each good.
+    """
     lowest, highest = curvature
     return float(1.0 / highest.max()), float(1.0 / lowest.min())
 
 
 def row_sum(routes: Routes, eps: float, delta: float, a: float) -> float:
-    """Return L_i(a), the absolute row sum of the Jacobian of agent i's best-response demand. Here a = -1/v''
-    > 0 is its inverse curvature, delta > 0 the price scale, and xi = 1 - eps the damping.
+    """Return how strongly an agent's best-response demand reacts to changes in the messages, as the absolute
+    row sum of its Jacobian.
+
+    This is L_i(a) in the module docstring. Here a = -1/v'' > 0 is the inverse curvature, delta > 0 the price
+    scale, and xi = 1 - eps the damping.
     """
     n = len(routes.agents)
     echo = math.exp(-routes.echo * math.log1p(-eps))
@@ -185,8 +199,10 @@ def row_sum(routes: Routes, eps: float, delta: float, a: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return this agent's contraction bound L_i: the largest Jacobian row sum of its demand for inverse
-    curvatures in [low, high]. The network contracts by max(xi, max_i L_i).
+    """Return this agent's contraction bound: the largest Jacobian row sum of its best-response demand for
+    inverse curvatures in [low, high].
+
+    The network's bound is the maximum of the damping xi and all agents' bounds.
 
     Args:
         block: whether to use the block norm instead of the maximum norm.
@@ -217,7 +233,7 @@ def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool 
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return this agent's ratio R_i, from which the convergence proof derives the damping and price scale.
+    """Return this agent's input to the choice of damping and price scale in the thesis' convergence proof.
 
     R_i = |xi^(-g_i) - S_i| / |N - 1 - S_i|; see the proof of Theorem 5.4 (thesis (4.70)).
     """
@@ -226,22 +242,22 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return the convergence proof's initial eps of 0.75, halved ``halvings`` times. The damping is xi = 1 -
-    eps, and does not depend on ``agents`` here.
+    """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. For private goods
+    it is 0.75, halved ``halvings`` times, for any number of agents.
     """
     return math.ldexp(0.75, -halvings)
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often eps (1 minus the damping) must be halved until this agent meets the convergence
-    proof's condition eta^2 < R_i (1 - eps). R_i is its ``proof_ratio``.
+    """Return how often eps (1 minus the damping factor) must be halved until this agent meets the condition
+    of the thesis' convergence proof. See ``first_halving``.
     """
     return first_halving(routes, eta, lambda halvings: proof_eps(0, halvings), proof_ratio)
 
 
 def proof_delta(agents: int, ratio: float) -> float:
-    """Return the convergence proof's price scale (N-1) sqrt(R). R is the smallest ``proof_ratio`` of any
-    agent.
+    """Return the price scale that the thesis' convergence proof chooses, given the smallest ``proof_ratio``
+    of any agent.
     """
     return (agents - 1) * math.sqrt(ratio)
 

@@ -78,19 +78,22 @@ class PrivateGoods(Proxies):
 
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
         """Return the agent's allocation: its demand, minus the others' mean demand, plus an equal share of
-        the capacity. In symbols, x_i = y_i - S_i/(N-1) + c/N.
+        the capacity.
         """
         return demand - view.demands / self._others + self._share
 
     def bill(self, allocation: Vector, price: Vector) -> Vector:
-        """Return the payment p_i.(x_i - c/N) for the amount above an equal share."""
+        """Return the agent's payment: its price times the quantity that it gets beyond an equal share, summed
+        over goods.
+        """
         return np.asarray((price * (allocation - self._share)).sum(axis=-1))
 
 
 def equilibrium_demands(
     allocation: Matrix, multiplier: Vector, capacities: Sequence[float], delta: float
 ) -> Matrix:
-    """Return all agents' equilibrium demands, given the optimal allocation x* and the clearing price lambda*.
+    """Return all agents' equilibrium demands, given the optimal allocation and the clearing prices.
+
     They are y_i = (N-1)/N (x_i* - c/N) + delta lambda*/N (thesis (4.48), corrected).
 
     ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.

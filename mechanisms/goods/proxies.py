@@ -52,8 +52,8 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """Return the rows that an agent reads from the concatenation of its neighbours' messages, as two arrays
-    of indices.
+    """Return where an agent finds each agent's demand in its neighbours' stacked messages, as two arrays of
+    row indices.
 
     For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
     that this agent's proxy of r must relay.
@@ -85,8 +85,8 @@ class Proxies(ABC):
         ValueError: for fewer than three agents or a parameter out of range.
     """
 
-    # The weight of the squared penalties in the tax, in money per squared amount. The thesis uses a weight of
-    # 1.
+    # The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of a good.
+    # The thesis uses 1.
     penalty: Vector | float = 1.0
     slope: Vector
     _least_agents = 3
@@ -111,7 +111,7 @@ class Proxies(ABC):
         # The message rows that relay other agents' demands.
         self.repeated = np.delete(np.arange(1, n + 1), self._me)
 
-        # The neighbours' messages are read as one stacked array; these are the rows to take from it.
+        # Precompute where each agent's demand is found in the array that stacks the neighbours' messages.
         self._neighbours = tuple(neighbours)
         self._proxies, self._repeated = reads(routes, {j: k * (n + 1) for k, j in enumerate(neighbours)})
         # Give this agent's own demand the weight 0, so that only the other agents' demands are summed.
@@ -120,11 +120,11 @@ class Proxies(ABC):
         self.echo = xi**-routes.echo
 
     def opening(self) -> Matrix:
-        """Return the initial message: zeros of shape (N+1, K)."""
+        """Return the agent's initial message, in which its own demand and all relayed demands are zero."""
         return np.zeros(self.shape)
 
     def accepts(self, body: Any, src: AgentId) -> bool:
-        """Return whether a message body is a float64 array of shape (N+1, K)."""
+        """Return whether a message body is a float64 array of shape (agents + 1, goods)."""
         return type(body) is np.ndarray and body.shape == self.shape and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> ProxyView:
@@ -138,8 +138,8 @@ class Proxies(ABC):
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
-        """Return the unique message, shape (N+1, K), that maximises the agent's utility minus its tax, given
-        its neighbours' decoded messages.
+        """Return the unique message that maximises the agent's utility minus its tax, given its neighbours'
+        decoded messages. Its shape is (agents + 1, goods).
         """
         return self.repeating(self.demand(view), view)
 
@@ -150,11 +150,12 @@ class Proxies(ABC):
         tax = float(self.bill(allocation, price)) + self.squares(message, view)
         return Outcome(allocation, price, tax + float(self.anchor(demand, view)))
 
-    # The methods below work on shape (K,) for one agent, or on (n, K) if the utility is a ``UtilityBatch``.
+    # The methods below take arrays with one entry per good. If the utility is a ``UtilityBatch`` of several
+    # agents, the arrays have one row per agent.
 
     @abstractmethod
     def demand(self, view: ProxyView) -> Vector:
-        """Return the best-response demand y_i."""
+        """Return the demand that maximises this agent's payoff, given its neighbours' decoded messages."""
 
     @abstractmethod
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
@@ -162,7 +163,7 @@ class Proxies(ABC):
 
     @abstractmethod
     def price(self, view: ProxyView) -> Vector:
-        """Return the price p_i in money per unit."""
+        """Return the price that this agent pays per unit of each good."""
 
     @abstractmethod
     def bill(self, allocation: Vector, price: Vector) -> Vector:
@@ -175,8 +176,8 @@ class Proxies(ABC):
         return 0.0
 
     def repeating(self, demand: Vector, view: ProxyView) -> Matrix:
-        """Return the message, shape (N+1, K), that announces this demand and relays all demands accurately,
-        so that it incurs no penalty.
+        """Return the message that announces this demand and relays all demands accurately, and so incurs no
+        tax penalty.
         """
         message = np.empty(self.shape)
         message[0] = demand
@@ -193,7 +194,9 @@ class Proxies(ABC):
         return float((self.penalty * np.square(off)).sum())
 
     def residual(self, reply: Matrix, message: Matrix, view: ProxyView) -> float:
-        """Return max |reply - message|, in units of demand."""
+        """Return the largest absolute difference between the entries of the agent's message and of its best
+        response ``reply``, in units of demand.
+        """
         return self.size(reply - message)
 
     def size(self, message: Matrix) -> float:

@@ -40,14 +40,16 @@ QUANTITY = "-v''"
 
 
 def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
-    """Return the lowest and highest h = -v'' over all features, given bounds of shape (P,)."""
+    """Return a utility's lowest and highest curvature over all features of the public good, given bounds for
+    each feature.
+    """
     lowest, highest = curvature
     return float(lowest.min()), float(highest.max())
 
 
 def _echo(routes: Routes, eps: float, delta: float) -> float:
-    """Return E, the weight that the agent's best response gives to a neighbour's copy of the agent's own
-    demand.
+    """Return the weight that an agent's best response gives to a neighbour's copy of the agent's own demand.
+    The module docstring calls it E.
     """
     n, log_xi = len(routes.agents), math.log1p(-eps)
     apart = abs((n - 1) / n * math.exp(-log_xi) - math.exp(log_xi))
@@ -55,13 +57,18 @@ def _echo(routes: Routes, eps: float, delta: float) -> float:
 
 
 def _stiffness(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """Return delta xi^2 + h/N^2, the curvature of the agent's payoff with respect to its demand."""
+    """Return the curvature of the agent's payoff with respect to its demand, if its utility has the curvature
+    h.
+    """
     return delta * math.exp(2.0 * math.log1p(-eps)) + h / len(routes.agents) ** 2
 
 
 def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """Return L_i(h), the absolute row sum of the Jacobian of agent i's best-response demand. Here h = -v'' >
-    0 is its curvature, delta > 0 the price scale, and xi = 1 - eps the damping.
+    """Return how strongly an agent's best-response demand reacts to changes in the messages, as the absolute
+    row sum of its Jacobian.
+
+    This is L_i(h) in the module docstring. Here h = -v'' > 0 is the curvature, delta > 0 the price scale, and
+    xi = 1 - eps the damping.
     """
     n = len(routes.agents)
     passed_on = abs(delta / n - h / n**2) * weight_sum(routes, eps)
@@ -71,8 +78,10 @@ def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return this agent's contraction bound L_i: the largest Jacobian row sum of its demand for curvatures in
-    [low, high]. The network contracts by max(xi, max_i L_i).
+    """Return this agent's contraction bound: the largest Jacobian row sum of its best-response demand for
+    curvatures in [low, high].
+
+    The network's bound is the maximum of the damping xi and all agents' bounds.
 
     Args:
         block: whether to use the block norm instead of the maximum norm.
@@ -86,8 +95,9 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """Return a price scale at which best response contracts for all curvatures up to ``high``. It is high /
-    (2N) plus a margin.
+    """Return a price scale at which best response contracts for all utilities with curvatures up to ``high``.
+
+    For N agents it is high / (2N) plus a margin.
     """
     return (1.0 + MARGIN) * high / (2.0 * agents)
 
@@ -100,7 +110,7 @@ def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool 
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return this agent's ratio R_i, from which the convergence proof derives the damping and price scale.
+    """Return this agent's input to the choice of damping and price scale in the thesis' convergence proof.
 
     R_i = C_i / D_i, or 0 if D_i <= 0; see the proof of Theorem 5.5 (thesis (4.80), (4.82)).
 
@@ -121,7 +131,8 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return the convergence proof's initial eps, halved ``halvings`` times. The damping is xi = 1 - eps.
+    """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. The result is the
+    proof's initial eps, halved ``halvings`` times.
 
     The initial value is 0.99 (1 - sqrt((N-1)/N)), which satisfies thesis (4.78).
     """
@@ -129,16 +140,16 @@ def proof_eps(agents: int, halvings: int) -> float:
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often eps (1 minus the damping) must be halved until this agent meets the convergence
-    proof's condition eta^2 < R_i (1 - eps). R_i is its ``proof_ratio``.
+    """Return how often eps (1 minus the damping factor) must be halved until this agent meets the condition
+    of the thesis' convergence proof. See ``first_halving``.
     """
     n = len(routes.agents)
     return first_halving(routes, eta, lambda halvings: proof_eps(n, halvings), proof_ratio)
 
 
 def proof_delta(agents: int, ratio: float) -> float:
-    """Return the convergence proof's price scale sqrt(R) / N. R is the smallest ``proof_ratio`` of
-    any agent.
+    """Return the price scale that the thesis' convergence proof chooses, given the smallest ``proof_ratio``
+    of any agent.
     """
     return math.sqrt(ratio) / agents
 

@@ -68,18 +68,19 @@ class PublicGoods(Proxies):
         super().__init__(routes, neighbours, utility, xi, delta)
         if utility.goods != features:
             raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
-        self.slope = np.full(features, 1.0 / self.agents)  # derivative of x_i with respect to y_i
-        # The tax penalises a gap between the agent's demand and a neighbour's copy of it. This is the
-        # marginal cost of a unit gap, per unit of allocation.
+        # The derivative of the public good's level with respect to this agent's demand.
+        self.slope = np.full(features, 1.0 / self.agents)
+        # The tax penalises a gap between the agent's demand and a neighbour's copy of it. This coefficient
+        # times the gap is the penalty's derivative with respect to the good's level.
         self._anchor = self.agents * delta * xi**2
 
     def price(self, view: ProxyView) -> Vector:
-        """Return this agent's personal price p_i in money per unit, shape (P,)."""
+        """Return the personal price that this agent pays per unit of each feature of the public good."""
         return self.delta * ((self.agents - 1) * view.own - view.demands)
 
     def demand(self, view: ProxyView) -> Vector:
-        """Return the best-response demand y_i = N x_i - S_i. S_i is the sum of the others' demands, and x_i
-        is the level that maximises this agent's payoff (see the module docstring).
+        """Return the demand that brings the public good to the level that maximises this agent's payoff,
+        given the others' demands. The module docstring derives the formula.
         """
         price = self.price(view) - self._anchor * (view.own + view.demands)
         wanted = self.utility.demand(price, self.agents * self._anchor)
@@ -96,8 +97,8 @@ class PublicGoods(Proxies):
         return np.asarray((price * allocation).sum(axis=-1))
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy of it, Z_i^i. The
-        tax is (delta/2) |xi Z_i^i - xi y_i|^2.
+        """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
+        that demand.
         """
         unechoed = np.square(self.xi * (view.own - demand))
         if np.ndim(self.delta):  # the price search has one delta per feature
@@ -106,7 +107,9 @@ class PublicGoods(Proxies):
 
 
 def equilibrium_demands(allocation: Vector, prices: Matrix, delta: float) -> Matrix:
-    """Return all agents' equilibrium demands, given the optimal level x* and their personal prices mu_i*.
+    """Return all agents' equilibrium demands, given the optimal level of the public good and their personal
+    prices.
+
     They are y_i = x* + mu_i*/(delta N) (thesis (4.59)).
 
     ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.

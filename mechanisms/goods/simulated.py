@@ -67,7 +67,8 @@ def _public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
     if learning == "k-period":
         learning = {"dynamics": learning, "k": rng.randint(1, 4)}
     elif learning == "fictitious":
-        stopping["max_rounds"] = rng.randint(20, 60)  # fictitious play converges only polynomially
+        # Limit the rounds, because fictitious play converges only at a polynomial rate.
+        stopping["max_rounds"] = rng.randint(20, 60)
     rules = {
         "mechanism": "public-goods",
         "features": features,

@@ -49,7 +49,8 @@ class _Deviation(Conduct):
         finite = np.where(np.isfinite(wanted), wanted, 0.0)
         seen = StrategyContext(self.agent, round_, price, true, seat.public)
         extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
-        # An agent that asks for more of a public good reports the marginal value of a lower level.
+        # For a public good, agents report marginal values instead of demands. To ask for more, the agent
+        # therefore reports the larger marginal value that it has at a lower level.
         return np.asarray(
             claimed.gradient(candidate - extra) if seat.public else np.clip(wanted + extra, *bounds_of(true))
         )

@@ -40,9 +40,10 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
             if "features" in rules:
                 message[0] = side.weight * optimum.allocation[i] + optimum.prices[i] / side.delta
             else:
-                # Solve the allocation rule x = own * y - other * A + c/N for the demand y. At equilibrium the
-                # others' total demand is A = delta * lambda - y. Except in the plain variant, own + other =
-                # 1.
+                # Find the demand that gives this agent its optimal share, by solving the allocation rule:
+                #   share = own * demand - other * (the others' total demand) + equal share.
+                # At equilibrium, all demands sum to the price scale times the price. The coefficients ``own``
+                # and ``other`` sum to 1, except in the plain variant.
                 stretch = agreed.stretch if isinstance(side, EchoContract) else 1.0
                 own, other = stretch * side.rest, stretch * side.weight
                 gained = optimum.allocation[i] - side.share
@@ -73,9 +74,8 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
         guaranteed=agreed.guaranteed,
         threshold=rest.threshold,
         reach=agreed.distance * rest.threshold,
-        # Each round contracts by L^(1/D), where L is ``limit`` and D the diameter, but in another norm than
-        # that of the recorded residuals (kappa = 1 in ``weights``). The norms differ by at most kappa^D =
-        # 1/L.
+        # Let recorded residuals exceed the contraction bound by the factor 1 / limit. The bound holds in a
+        # different norm, and the two norms differ by at most that factor (see ``weights``).
         constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
         factor=agreed.bound(diameter),
         diameter=diameter,
@@ -86,8 +86,8 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
 
 
 def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
-    """Fill in the relayed values of messages that so far hold only their sender's demand. Row n_i^j gets the
-    total demand in the subtree of i's neighbour j, and row q_i^j gets a copy of j's demand.
+    """Complete messages that so far hold only their sender's demand, by filling in the total demand in each
+    neighbour's subtree and the copies of neighbours' demands.
 
     Subtree sums are accumulated from the leaves to the root.
     """

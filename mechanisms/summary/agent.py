@@ -73,8 +73,8 @@ class SummarySetup:
         return derive(self.maxima, rules, self.tree.agents) if self.maxima else None
 
     def _completed(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the rules with a missing ``stopping.scale`` set to the problem's typical amount. If the
-        agents derived no such amount, return the rules unchanged.
+        """Return the public rules with the problem's typical share as the default for ``stopping.scale``. If
+        the agents derived no typical share, return the rules unchanged.
         """
         scales = self._scales(rules)
         return scales.complete(rules) if scales else rules
@@ -201,7 +201,8 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Other dynamics average past messages, and such an average would depend on how often each agent runs.
+        # Refuse dynamics that average past messages, because the average would depend on how often each agent
+        # runs.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
     stalls = AsynchronousStalls(rules)
@@ -251,8 +252,8 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
     extra = contribute(utility) if "solver" in rules else ()
     try:
         if may_search(rules) and not utility.curvature[0].all():
-            # Contribute placeholder curvatures. A linear utility makes all agents use the price search, which
-            # ignores them.
+            # Placeholder curvatures suffice here, because a linear utility makes all agents use the price
+            # search, which ignores them.
             own = contribution(np.ones(utility.goods), np.ones(utility.goods), utility.separable)
         else:
             own = contribution_of(utility, rules)
@@ -330,7 +331,9 @@ def parameters_of(agreed: SummaryParameters) -> dict[str, float]:
 
 
 def contract_of(rules: Mapping[str, Any], agents: int) -> tuple[type[SummaryContract], Vector]:
-    """Return the contract class that the rules specify, and the equal share c/N."""
+    """Return the class of the allocation and tax rule to use, and one agent's equal share of the capacities.
+    That share is zero for a public good.
+    """
     if "features" in rules:
         return AnchoredPublicContract, np.zeros(rules["features"])
     share = np.asarray(rules["capacities"], dtype=np.float64) / agents

@@ -80,8 +80,8 @@ class SummaryContract(ABC):
         ValueError: for a utility with a different number of goods.
     """
 
-    # The weight of the squared penalties in the tax, in money per squared amount. The thesis uses a weight of
-    # 1.
+    # The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of a good.
+    # The thesis uses 1.
     penalty: Vector | float = 1.0
 
     def __init__(
@@ -103,7 +103,8 @@ class SummaryContract(ABC):
         # neighbour.
         self._last = 1 + len(self._neighbours)
 
-        # The neighbours' messages are read as one stacked array; these are the rows to take from it.
+        # Precompute where the demands and their sums are found in the array that stacks the neighbours'
+        # messages.
         start, rows = {}, 0
         for j in self._neighbours:
             start[j] = rows
@@ -112,8 +113,9 @@ class SummaryContract(ABC):
         self._added = len(read.added)
         self._taken = np.array([*read.added, *read.repeated, read.echo])
         self._segments = np.array(read.segments)
-        # The norm divides each value by a weight. Store the reciprocal weights of the agent's demand, its sum
-        # for each tree neighbour, and a neighbour's copy of its demand, shape (2 + |N(i)|, K).
+        # Precompute the reciprocal weights of the message norm, with one column per good. The rows belong to
+        # the agent's demand, the sum of demands for each tree neighbour, and a neighbour's copy of the
+        # agent's demand.
         y, n = terms.norm
         self._inverse: Matrix = 1.0 / np.stack([y, *(n[j] for j in self._neighbours), y])
         self._scratch = np.empty_like(self._inverse)
@@ -121,7 +123,8 @@ class SummaryContract(ABC):
 
     @classmethod
     def of_many(cls, utilities: UtilityBatch, terms: SummaryParameters, share: Vector) -> Self:
-        """Create one contract that computes for n agents at once. The weights in ``terms`` have shape (n, K).
+        """Create one contract that computes for several agents at once. The weights in ``terms`` have shape
+        (agents, goods).
 
         Only ``demand``, ``allocation``, ``price`` and ``anchor`` may be called, with arrays of that shape.
         ``vicinal.mechanisms.summary.rows`` decodes the messages.
@@ -145,8 +148,8 @@ class SummaryContract(ABC):
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
-        """Decode the neighbours' messages into the demand in each neighbour's subtree (B), the total of these
-        (A), and the copy of this agent's demand. The result does not depend on this agent's message.
+        """Decode the neighbours' messages into the demand in each neighbour's subtree, the total of these
+        demands, and the copy of this agent's demand. The result does not depend on this agent's message.
         """
         taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
@@ -208,15 +211,15 @@ class SummaryContract(ABC):
 
     @abstractmethod
     def demand(self, view: SummaryView) -> Vector:
-        """Return the best-response demand y_i, shape (K,)."""
+        """Return the demand for each good that maximises this agent's payoff."""
 
     @abstractmethod
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i that results from this demand, shape (K,)."""
+        """Return the quantity of each good that this agent gets if it announces this demand."""
 
     @abstractmethod
     def price(self, view: SummaryView) -> Vector:
-        """Return the price p_i, shape (K,)."""
+        """Return the price that this agent pays per unit of each good."""
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """Return the tax on the gap between the agent's demand and a neighbour's copy of it. This tax is 0
@@ -247,13 +250,13 @@ class EchoContract(SummaryContract):
         return (wanted - self.share + self._other * view.others) / self._own
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N, for the agent's weight w_i, its demand
-        y_i, the others' total demand A_i and the equal share c/N.
+        """Return the agent's allocation: an equal share of the capacity, plus a weighted difference between
+        its own demand and the others' total demand.
         """
         return self._own * demand - self._other * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the price p_i = (q_i + A_i) / delta: the relayed total demand, divided by the
+        """Return the agent's price: the total demand that its neighbours relay, divided by the
         price scale.
         """
         return (view.own + view.others) / self.delta
@@ -272,7 +275,8 @@ class AnchoredContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        self._span = self.delta * self.rest  # D_i = delta (1 - w_i) in the class docstring
+        # The price scale times the other agents' total weight, called D in the class docstring.
+        self._span = self.delta * self.rest
         self._ridge = 1.0 / self._span
         self.slope = self.rest
         self._slope = self.weight * self.delta
@@ -282,27 +286,27 @@ class AnchoredContract(SummaryContract):
         x = self.utility.demand((view.others - self.share) / self._span, self._ridge)
         slope = self.utility.gradient(x)
         if isinstance(self.utility, BoundedUtility):
-            # If the share is at its floor or ceiling, add that constraint's Lagrange multiplier to the
-            # gradient. The first-order condition gives the sum directly.
+            # At a floor or ceiling the marginal value must include that bound's Lagrange multiplier. So take
+            # it from the first-order condition instead of from the utility's gradient.
             needed = (x + view.others - self.share) / self._span
             slope = np.where(self.utility.bound(x), needed, slope)
         return x - self.share + self._slope * slope
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N, for the agent's weight w_i, its demand
-        y_i, the others' total demand A_i and the equal share c/N.
+        """Return the agent's allocation: an equal share of the capacity, plus a weighted difference between
+        its own demand and the others' total demand.
         """
         return self.rest * demand - self.weight * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the price p_i = (q_i + A_i) / delta: the relayed total demand, divided by the
+        """Return the agent's price: the total demand that its neighbours relay, divided by the
         price scale.
         """
         return (view.own + view.others) / self.delta
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy q_i of it. The tax
-        is (1 - w_i) / (2 delta) |q_i - y_i|^2.
+        """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
+        that demand.
         """
         off = view.own - demand
         return np.asarray(0.5 * ((self.rest / self.delta) * (off * off)).sum(axis=-1))
@@ -322,7 +326,8 @@ class AnchoredPublicContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        self._span = self.delta * self.rest  # D_i = delta (1 - w_i) in the class docstring
+        # The price scale times the other agents' total weight, called D in the class docstring.
+        self._span = self.delta * self.rest
         self.slope = np.ones_like(self.rest)
 
     def demand(self, view: SummaryView) -> Vector:
@@ -335,14 +340,14 @@ class AnchoredPublicContract(SummaryContract):
         return demand + view.others
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the personal price p_i = delta ((1 - w_i) q_i - w_i A_i). Here w_i is the agent's weight,
-        q_i a neighbour's copy of its demand, and A_i the others' total demand.
+        """Return the agent's personal price for the public good. The price rises with the agent's own demand,
+        as a neighbour relays it, and falls with the others' total demand.
         """
         return self.delta * (self.rest * view.own - self.weight * view.others)
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy q_i of it. The tax
-        is delta (1 - w_i)/2 |q_i - y_i|^2.
+        """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
+        that demand.
         """
         off = view.own - demand
         return np.asarray(0.5 * (self._span * (off * off)).sum(axis=-1))

@@ -41,7 +41,8 @@ class Layout:
 
 
 class RowSelection(NamedTuple):
-    """The indices of the rows that an agent reads from its neighbours' messages.
+    """The row indices at which an agent finds demands and sums of demands in its neighbours' stacked
+    messages.
 
     Attributes:
         added: for each neighbour j, the rows that add up to B_i^j: j's demand and the sums behind j.
@@ -74,8 +75,8 @@ class TreePosition:
     layouts: Mapping[AgentId, Layout]
 
     def reads(self, start: Mapping[AgentId, int]) -> RowSelection:
-        """Return the indices of the rows that this agent reads from the concatenation of its neighbours'
-        messages.
+        """Return the row indices at which this agent finds demands and sums of demands in its neighbours'
+        stacked messages.
 
         Args:
             start: neighbour on the tree -> the first row of its message.

@@ -60,8 +60,8 @@ class Rows:
         self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
         carried = np.array([len(place.own.carried) for place in places])
         self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
-        # The row ranges over which each agent's subtree sums are added. Each range starts at the demand's
-        # row, which holds 0. A single agent's ``np.add.reduce`` also starts from 0, and the bits must agree.
+        # The ranges of message rows that are added to get the others' total demand for each agent. Each range
+        # begins with the zeroed row of the agent's own demand, to match ``np.add.reduce`` bit for bit.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
         # The ranges over which ``squares`` adds each agent's penalties: all message entries after the demand.
         # The demand's last entry is set to 0 there and serves as the sum's initial value.
@@ -103,8 +103,9 @@ class Rows:
         return accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
-        """Decode the neighbours' messages for all n agents in the group. In the result, ``targets`` has the
-        shape of ``said``, and the other fields have shape (n, K).
+        """Decode the neighbours' messages for every agent in the group.
+
+        In the result, ``targets`` has the shape of ``said``, and the other fields have shape (agents, goods).
         """
         messages = said
         if self._outside:
@@ -129,8 +130,8 @@ class Rows:
         return total
 
     def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
-        """Return each agent's tax penalty, shape (n,), for relaying sums and copies of demands that differ
-        from the correct values in ``targets``.
+        """Return each agent's tax penalty for relaying sums and copies of demands that differ from the
+        correct values in ``targets``.
         """
         goods = said.shape[1]
         off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
@@ -140,14 +141,12 @@ class Rows:
         return np.asarray(np.add.reduceat(off.ravel(), places)[::2])
 
     def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
-        """Return each agent's distance from its best response, shape (n,); see
-        ``SummaryContract.residual``.
-        """
+        """Return each agent's distance from its best response; see ``SummaryContract.residual``."""
         echoes = (view.own - said[self.own]) * self._inverse[self.own]
         return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._lengths(echoes)))
 
     def size(self, message: Matrix) -> Vector:
-        """Return the weighted norm of each agent's message, shape (n,); see ``SummaryContract.size``."""
+        """Return the weighted norm of each agent's message; see ``SummaryContract.size``."""
         return self._norm(message * self._inverse)
 
     def _norm(self, scaled: Matrix) -> Vector:

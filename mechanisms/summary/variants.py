@@ -21,8 +21,11 @@ CAP = 0.45
 
 
 def most_capped(cap: float) -> int:
-    """Return one more than the number of agents whose weights can reach ``cap``, given that weights sum to 1.
-    The agents collect this many of the largest curvature midpoints to compute the weights.
+    """Return how many of the network's largest curvatures the agents must collect to compute weights that are
+    limited to ``cap``.
+
+    This is one more than the number of weights that can reach the cap, given that weights sum to 1. Each
+    agent's curvature is represented by the midpoint of its range.
     """
     return math.floor(1.0 / cap) + 1
 
@@ -52,7 +55,8 @@ class VariantParameters:
     weight: float
     rest: float
     delta: float
-    spread: float  # the largest |1 - G| of any agent, where G = curvature / (weight * delta)
+    # The largest relative deviation of any agent's curvature from its weight times the price scale.
+    spread: float
     limit: float
     largest: float  # the largest weight of any agent
     behind: Mapping[AgentId, float]  # the total weight of the agents in each tree neighbour's subtree
@@ -71,7 +75,8 @@ def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
     spread = max(abs(1.0 - g) for g in ends)
     return VariantParameters(
         weight=column.mid / total,
-        # This is 1 minus the agent's weight. Subtracting would lose precision for a weight close to 1.
+        # Compute 1 minus the agent's weight from the other agents' total, because a subtraction would lose
+        # precision for a weight close to 1.
         rest=column.others / total,
         delta=delta,
         spread=spread,

@@ -77,7 +77,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Contribution:
-    """The curvature ranges that one agent contributes to the convergecast.
+    """The bounds on one agent's curvature, which are aggregated over the spanning tree to choose the
+    mechanism's parameters.
 
     There is one column per good. With several goods, an extra column covers all goods together; it is used if
     any utility is not separable.
@@ -98,8 +99,10 @@ class Contribution:
 
     @property
     def maxima(self) -> tuple[float, ...]:
-        """The values whose maxima over all agents are needed. They are a flag for a non-separable utility,
-        the upper curvature bounds, the negated lower bounds, and (high - low) / (high + low).
+        """This agent's curvature statistics, of which the agents compute the network-wide maxima.
+
+        They are a flag for a non-separable utility, the upper curvature bounds, the negated lower bounds, and
+        (high - low) / (high + low).
         """
         ratio = (self.high - self.low) / (self.high + self.low)
         return (
@@ -190,8 +193,11 @@ class SummaryParameters:
         return self.limit < 1.0 or (self.bounded and self.limit == 1.0)
 
     def bound(self, diameter: int) -> float:
-        """Return the contraction factor per round, ``limit ** (1 / diameter)``. If ``limit`` is at least 1,
-        no contraction is proved and ``limit`` itself is returned.
+        """Return a bound on the factor by which one round shrinks the messages' distance from the
+        equilibrium.
+
+        It is ``limit ** (1 / diameter)``. If ``limit`` is at least 1, no contraction is proved and ``limit``
+        itself is returned.
         """
         return self.limit ** (1.0 / diameter) if self.limit < 1.0 else self.limit
 
@@ -255,8 +261,8 @@ def terms(
 
 
 def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
-    """Combine the parameters of n agents for vectorised play. The weights get the shape (n, K), and the field
-    ``norm`` is left empty.
+    """Combine the parameters of several agents for vectorised play. The weights get the shape (agents,
+    goods), and the field ``norm`` is left empty.
     """
     weight, rest = np.stack([one.weight for one in agreed]), np.stack([one.rest for one in agreed])
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
@@ -279,8 +285,8 @@ def foreseen(
             tuple(sorted(column, reverse=True)[: most_capped(contract.get("cap", CAP))]) for column in middles
         ),
         agents=len(everybody),
-        # The remaining fields are placeholders. The tree's shape affects neither the price scale nor the
-        # bound L.
+        # The remaining fields are placeholders, because the tree's shape affects neither the price scale nor
+        # the contraction bound ``limit``.
         depth=1,
         diameter=2,
         root="",

@@ -51,8 +51,8 @@ def erdos_renyi(n: int, p: float, seed: int) -> nx.DiGraph:
 
 
 def one_way_ring(n: int, chords: tuple[tuple[int, int], ...] = ()) -> nx.DiGraph:
-    """Return a directed ring with optional chords. Unlike on an undirected graph, an agent's message may need
-    several hops to reach the agents that it listens to.
+    """Return a directed ring with optional shortcut edges. An agent's message may need several hops to reach
+    the agents that it listens to, which never happens on an undirected graph.
     """
     graph = nx.DiGraph([(i, (i + 1) % n) for i in range(n)])
     graph.add_edges_from(chords)
@@ -113,7 +113,9 @@ def routes(graph: nx.DiGraph) -> dict[str, Routes]:
 
 @dataclass(frozen=True)
 class Quadratics:
-    """The utilities sum_k theta x_k^2 + sigma x_k of all agents, as (N, K) arrays in order of ids."""
+    """The quadratic utilities of all agents, in which x units of a good are worth theta x^2 + sigma x. The
+    coefficients have one row per agent, in order of ids, and one column per good.
+    """
 
     agents: tuple[str, ...]
     theta: np.ndarray
@@ -124,8 +126,8 @@ class Quadratics:
         return {"family": "quadratic", "theta": self.theta[i].tolist(), "sigma": self.sigma[i].tolist()}
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """Return the optimal allocation x* of private goods and the clearing prices lambda*. For each good
-        they solve 2 theta_i x_i + sigma_i = lambda and sum x = capacity.
+        """Return the optimal allocation of private goods and the clearing prices. Every agent's marginal
+        value then equals the price, and the shares add up to the capacity.
         """
         n, goods = self.theta.shape
         x, multiplier = np.empty((n, goods)), np.empty(goods)
@@ -138,7 +140,7 @@ class Quadratics:
         return x, multiplier
 
     def public_optimum(self) -> tuple[np.ndarray, np.ndarray]:
-        """Return the optimal public level x* and the marginal values mu_i = 2 theta_i x* + sigma_i."""
+        """Return the optimal level of the public good and each agent's marginal value at that level."""
         x = -self.sigma.sum(axis=0) / (2 * self.theta.sum(axis=0))
         return x, 2 * self.theta * x + self.sigma
 
@@ -162,8 +164,8 @@ class Forms:
         }
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """Return the optimal allocation x* of private goods and the clearing prices lambda*. They solve the
-        KKT system H_i x_i + sigma_i = lambda, sum x = capacities.
+        """Return the optimal allocation of private goods and the clearing prices, by solving the linear
+        optimality (KKT) conditions.
         """
         n, goods = self.sigma.shape
         system = np.zeros(((n + 1) * goods, (n + 1) * goods))
@@ -176,7 +178,7 @@ class Forms:
         return solution[: n * goods].reshape(n, goods), solution[n * goods :]
 
     def public_optimum(self) -> tuple[np.ndarray, np.ndarray]:
-        """Return the optimal public level x* and the marginal values mu_i = H_i x* + sigma_i."""
+        """Return the optimal level of the public good and each agent's marginal value at that level."""
         x = np.linalg.solve(self.hessian.sum(axis=0), -self.sigma.sum(axis=0))
         return x, self.hessian @ x + self.sigma
 

@@ -34,8 +34,8 @@ class Setting:
         self.c = CAPACITIES[:goods] if kind == "private" else [0.0] * goods
         self.routes, self.hears = routes(graph), hears(graph)
         if kind == "private":
-            # Best response contracts if the price scale delta exceeds N a / 2, where a is the largest inverse
-            # curvature of any utility.
+            # Choose a price scale at which best response contracts. It must exceed half the number of agents
+            # times the largest inverse curvature of any utility.
             largest = float((-1 / (2 * self.utilities.theta)).max()) if separable else 2.0
             self.delta = 1.02 * n * largest / 2
             self.contracts = {
@@ -76,7 +76,7 @@ class Setting:
         return size * (len(self.agents) * self.delta if self.kind == "public" else 1.0 / self.delta)
 
     def optimum(self):
-        """Return the optimal allocations x_i* and prices p_i* of all agents, each of shape (N, K)."""
+        """Return the optimal allocations and the equilibrium prices, each of shape (agents, goods)."""
         if self.kind == "private":
             x, multiplier = self.utilities.optimum(self.c)
             return x, np.broadcast_to(multiplier, x.shape)
@@ -88,7 +88,9 @@ class Setting:
         return self.literal.nash(x, p[0]) if self.kind == "private" else self.literal.nash(x[0], p)
 
     def many(self, i, own, messages):
-        """Return agent i's payoff for M alternative messages of shape (M, N+1, K), with the others fixed."""
+        """Return agent i's payoff for each message in a batch of alternatives, with the other agents'
+        messages fixed. The batch has shape (alternatives, agents + 1, goods).
+        """
         m, lit = self.literal.read(messages), self.literal
         s, z, p = (np.array(v) for v in (lit.others(i, m), lit.decoded(i, i, m), lit.price(i, m)))
         n, xi = len(self.agents), self.xi

@@ -182,8 +182,8 @@ def check(graph, utilities, contract):
         one.parameters["delta"],
     )
     assert one.diameter == simulation.diameter
-    # A residual r implies a message error of at most r / (1 - bound). The allocation rule multiplies that
-    # error by at most the amplification.
+    # Recompute the stopping threshold from the tolerance. The allocation error is at most residual *
+    # amplification / (1 - contraction bound).
     threshold = stopping["tolerance"] * scale * (1 - one.bound) / simulation.amplification()
     assert max(r.residual for r in results.values()) <= threshold * (1 + 1e-9)
     first = simulation.rounds_to(threshold)
@@ -275,8 +275,8 @@ def test_public_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(DIRECTED, utilities, public(tolerance=1e-8)).results
     x, prices = utilities.public_optimum()
     for k, i in enumerate(sorted(DIRECTED)):
-        # At the equilibrium each agent's price equals its marginal value. The price error is at most delta N
-        # times the error of a demand.
+        # At the equilibrium each agent's price equals its marginal value. The tolerance allows for a demand's
+        # error, multiplied by the price scale and the number of agents.
         assert got[i].price[0] == pytest.approx(float(prices[k, 0]), rel=0, abs=1e-5)
         assert got[i].tax == pytest.approx(float(prices[k, 0] * x[0]), rel=0, abs=1e-4)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
@@ -331,8 +331,8 @@ def test_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(SMALL, utilities, rules(tolerance=1e-8, capacities=(10.0,))).results
     x, multiplier = utilities.optimum([10.0])
     for k, i in enumerate(sorted(SMALL)):
-        # At a best response the price equals the marginal value. Its error is thus at most the curvature
-        # bound eta times the share's error of 1e-8 * 10/7.
+        # At a best response the price equals the marginal value. So the price's tolerance is the share's
+        # tolerance (1e-8 * 10/7) times the largest possible curvature, eta.
         assert got[i].price[0] == pytest.approx(float(multiplier[0]), rel=0, abs=1e-6)
         # The tax is the cost of the amount above an equal share, plus squared penalties that are negligible
         # here.

@@ -88,8 +88,8 @@ GAMES = {
 
 @pytest.fixture(autouse=True)
 def arrays_of_few(monkeypatch):
-    """Vectorise the trading protocol from 8 nodes per process. When three processes share 23 nodes, two then
-    use the vectorised code and one does not.
+    """Lower the minimum group size for vectorised trading to 8 nodes. When three processes share 23 nodes,
+    two then use the vectorised code and one does not.
     """
     monkeypatch.setattr("vicinal.mechanisms.trading.arrays.block.FEWEST", 8)
 

@@ -129,7 +129,7 @@ def test_nash_outcome_is_the_optimum_at_its_prices_and_taxes_balance(setting):
     size = max(np.abs(m).max() for m in nash.values())
     for k, outcome in enumerate(got):
         np.testing.assert_allclose(outcome.allocation, x[k], rtol=0, atol=1e-12 * size)
-        # A public good's price is delta N times a demand, so its tolerance scales with delta.
+        # Scale the tolerance with the price scale delta, because a public good's price is proportional to it.
         np.testing.assert_allclose(outcome.price, p[k], rtol=0, atol=1e-11 * size * max(1.0, setting.delta))
         due = float(p[k] @ (x[k] - np.array(setting.c) / len(got)))
         assert outcome.tax == pytest.approx(due, rel=0, abs=1e-10 * size)
@@ -194,8 +194,10 @@ def rest_point(contracts, listens, rounds=6000):
 
 @pytest.mark.parametrize(("kind", "off"), [("private", 1e-5), ("public", 1e-3)])
 def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed_graph(kind, off):
-    """Test that a misprint in the thesis gives a suboptimal outcome. Equations (4.16b), (4.26a) and (4.26b)
-    undo one hop of damping on an agent's returned demand, although it has travelled g_i hops.
+    """Test that a misprint in the thesis gives a suboptimal outcome on a directed graph.
+
+    Equations (4.16b), (4.26a) and (4.26b) undo one hop of damping on the demand that is relayed back to an
+    agent, although that demand may have travelled several hops.
     """
     setting = Setting(kind, one_way_ring(6, ((0, 2), (3, 0))), 1, True, xi=0.99)
     assert max(route.echo for route in setting.routes.values()) >= 3

@@ -66,8 +66,8 @@ class Joint:
 
 
 def literal_rows(graph, xi, delta, a):
-    """Return, for each agent, exact values to compare with ``weight_sum`` and ``row_sum``. The latter is the
-    Jacobian row sum of the agent's best-response demand at the inverse curvature a.
+    """Return, for each agent, the expected values of ``weight_sum`` and ``row_sum`` as exact fractions. ``a``
+    is the inverse curvature of the agent's utility.
     """
     xi, delta, a = Fraction(xi), Fraction(delta), Fraction(a)
     n, result = len(graph), {}
@@ -90,7 +90,8 @@ def joint(request):
 def test_rows_of_the_jacobian_sum_to_the_formula(joint):
     beta, utilities, delta = joint
     eps = 1 - 0.9
-    # Jacobian entries are differences of best responses of size up to 1e2, with rounding errors of 1e-14.
+    # The tolerances below allow for rounding errors of 1e-14 in each Jacobian entry, which is a difference of
+    # best responses of size up to 100.
     sums = np.abs(beta.jacobian()).sum(axis=1).reshape(beta.n, beta.n + 1)
     for k, i in enumerate(beta.agents):
         a = float(-1 / (2 * utilities.theta[k, 0]))
@@ -167,8 +168,8 @@ def test_weights_and_rows_are_the_exact_ones(graph, eps, a, delta):
     for i, route in routes(graph).items():
         s, row = exact[i]
         assert weight_sum(route, eps) == pytest.approx(float(s), rel=1e-12)
-        # The excess is of order eps, so this relative accuracy shows that it is computed without
-        # cancellation.
+        # ``excess`` is a tiny difference of large numbers, so it meets this relative tolerance only if it is
+        # computed without cancellation.
         assert excess(route, eps) == pytest.approx(float(s - (n - 1)), rel=1e-10)
         assert row_sum(route, eps, delta, a) == pytest.approx(float(row), rel=1e-12)
 
@@ -226,8 +227,8 @@ def test_no_guarantee_below_half_n_times_the_largest_curvature(graph, a, factor)
     low, high = a
     delta = factor * len(graph) * high / 2
     for route in routes(graph).values():
-        # Even without damping (eps = 0), the Jacobian row sum exceeds 1: (N-1)|1/(N-1) - a/delta| + a/delta =
-        # N a/delta - 1.
+        # This price scale is too small for a contraction: the Jacobian row sum exceeds 1 even without damping
+        # (eps = 0).
         assert best_eps(route, delta, low, high) == 0.0
 
 

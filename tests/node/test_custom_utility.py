@@ -159,8 +159,8 @@ def test_a_curvature_that_leaves_its_bounds_along_a_diagonal_only_is_noticed():
 
 @pytest.mark.parametrize(("press", "seen"), [(0.8, 2.6), (-0.3, 0.4)])
 def test_a_curvature_is_looked_at_from_all_sides_even_if_the_search_takes_no_step(press, seen):
-    # Along both axes the curvature is 1 + press, within the declared bounds. Only along the diagonal, where
-    # it is 1 + 2 press, does it violate them.
+    # The utility violates its declared curvature bounds only when both goods change together. Its curvature
+    # is 1 + 2 * press in that direction, and 1 + press for either good alone.
     utility = build(spec("BrokenPairKnown", 2, sigma=6.0, press=press))
     with pytest.raises(CurvatureLeft) as caught:
         utility.demand(utility.gradient(np.array([4.0, 4.0])))
@@ -207,7 +207,8 @@ def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
 @pytest.mark.parametrize("solve", ["separable", "joint"])
 @pytest.mark.parametrize("size", [1e3, 1e8, 1e15, 1e150])
 def test_numbers_too_large_for_the_promise_are_solved_to_rounding(solve, size):
-    # The root of size - 3x - tanh x is within 1 of size / 3. Rounding limits how small the residual can be.
+    # The gradient below has its root within 1 of size / 3. At such large values the solver can be accurate
+    # only up to rounding.
     calls = []
 
     def gradient(x):
@@ -252,7 +253,9 @@ def test_the_solver_takes_few_evaluations_over_a_wide_range():
 
 def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width():
     """Test gradient inversion on non-separable utilities whose curvature changes at random positions and over
-    random widths. They have the form s.x - low |x|^2/2 - sum_r w log cosh(r.x - c).
+    random widths.
+
+    The utilities have the form s.x - low |x|^2/2 - sum_r w log cosh(r.x - c).
     """
     rng = np.random.default_rng(5)
     solved = 0

@@ -224,8 +224,8 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     most = BURST + net.now / EVERY + 1
     for agent in honest:
         assert BURST < agent.restarts.by.total() <= most, agent.id
-        # Each time the hostile agent leaves and returns, the protocol restarts twice, each time in a new
-        # epoch. The other agents cause further restarts.
+        # Bound the number of protocol restarts (epochs). Each departure and return of the hostile agent
+        # causes two, and the limit leaves room for those that the other agents cause.
         assert agent.epoch <= (sent[0] if storm == "newer epochs" else 4 * most)
     for agent in (net.agents["a"], net.agents["c"]):
         assert agent.rejected["epoch-storm"] > WORDS // 2

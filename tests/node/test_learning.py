@@ -96,8 +96,8 @@ def test_spread_is_how_far_what_is_remembered_is_from_the_newest_message(name):
             "k-period": past[-3:],
             "own": past[-2:],
             "fictitious": [sum(past) / len(past)],
-            # Exponential dynamics remember a running average r. Recover it from the belief, (newest message +
-            # r) / 2.
+            # Recover the running average that exponential dynamics remember. Their belief is the mean of that
+            # average and the newest message.
             "exponential": [2 * expected_belief("exponential", past) - past[-1]],
         }[name]
         far = max(float(np.abs(m - past[-1]).max()) for m in remembered)
@@ -305,8 +305,8 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
             recorded.append({i: say.record for i, say in says.items()})
 
     got = played(graph, utilities, contract, observe)
-    # The bound on the allocation error is proportional to the residual. It equals the tolerance 1e-3 when the
-    # residual is at the stopping threshold.
+    # Compute the guaranteed allocation error per unit of residual. A residual at the stopping threshold
+    # guarantees the tolerance of 1e-3.
     promise = 1e-3 / recorded[0]["n00"]["threshold"]
     step = max(float(np.abs(said[-1][i] - said[-2][i]).max()) for i in graph)
     residual = max(row["residual"] for row in recorded[-1].values())
@@ -316,7 +316,9 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
 
 
 def play_of(contract, dynamic, heard, rest):
-    """Feed these neighbours' messages to one agent's ``repeated_play`` and return every ``Say`` it yields."""
+    """Feed scripted neighbour messages to one agent's ``repeated_play``, and return everything that the agent
+    sends.
+    """
     play = repeated_play(contract, dynamic, rest)
     return [next(play), *(play.send(Heard(said)) for said in heard)]
 

@@ -27,8 +27,8 @@ CONDITIONS = {"private": private_contraction, "public": public_contraction}
 
 
 class Joint:
-    """The joint best response of N agents for K goods, as a function on all their messages, shape (N, N+1,
-    K).
+    """The joint best response of all agents, as a function of an array of their messages with shape (agents,
+    agents + 1, goods).
     """
 
     def __init__(self, kind, graph, utilities, xi, delta):
@@ -56,14 +56,18 @@ class Joint:
         )
 
     def jacobian(self):
-        """Return the Jacobian of this affine map, shape (N, N+1, K, N, N+1, K)."""
+        """Return the Jacobian of the joint best response. The first three axes index the responses and the
+        last three the messages, each by (agent, message row, good).
+        """
         origin = self(np.zeros(self.shape))
         size = origin.size
         columns = [self(column.reshape(self.shape)) - origin for column in np.eye(size)]
         return np.array(columns).reshape(*self.shape, *self.shape).transpose(3, 4, 5, 0, 1, 2)
 
     def blocks(self):
-        """Return the Euclidean operator norms of the Jacobian's K x K blocks, shape (N (N+1), N (N+1))."""
+        """Split the Jacobian into blocks of size goods x goods, and return the matrix of the blocks'
+        Euclidean operator norms.
+        """
         rows = self.n * (self.n + 1)
         jacobian = self.jacobian().reshape(rows, self.goods, rows, self.goods).transpose(0, 2, 1, 3)
         return np.linalg.norm(jacobian, ord=2, axis=(2, 3))
@@ -94,7 +98,8 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
         for good in range(goods):
             h = float(-2 * utilities.theta[k, good])
             row = public_contraction.row_sum(beta.routes[i], 1 - XI, delta, h)
-            # Jacobian entries are differences of best responses of size 1e2, with rounding errors of 1e-14.
+            # The tolerances below allow for rounding errors of 1e-14 in each Jacobian entry, which is a
+            # difference of best responses of size 100.
             assert sums[k, 0, good] == pytest.approx(row, rel=0, abs=1e-10)
             for r in range(beta.n):
                 expected = XI * (row if r == k else 1.0)
@@ -121,8 +126,8 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
         assert row <= bound * (1 + 1e-12)
         assert bound <= block * (1 + 1e-12)
         if len(route.agents) * delta >= high:
-            # If N delta is at least the highest curvature, both terms of the block-norm bound peak at the
-            # lowest one.
+            # With a price scale this large, both terms of the block-norm bound peak at the lowest curvature.
+            # The bound must therefore equal the Jacobian row sum at that curvature.
             lowest = public_contraction.row_sum(route, eps, delta, low)
             assert block == pytest.approx(lowest, rel=1e-12)
 
@@ -142,8 +147,9 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
     utilities = forms(graph, 3, goods, low, high)
     condition = CONDITIONS[kind]
     span = condition.curvature_range((np.array([low]), np.array([high])))
-    # The bound's formula has two cases, so test a price scale delta in each. They meet at N delta = highest
-    # curvature (public goods) or delta = (N-1) * highest inverse curvature (private goods).
+    # The contraction bound has one formula for small price scales and one for large ones, so test both. For N
+    # agents they meet at highest curvature / N (public goods) or (N-1) * highest inverse curvature (private
+    # goods).
     for delta in (
         (0.8 * high / n, 1.3 * high / n) if kind == "public" else (0.6 * n * span[1], 1.1 * n * span[1])
     ):

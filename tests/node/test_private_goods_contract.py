@@ -70,8 +70,8 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
     nash = setting.nash()
     profile = setting.exact.read(nash)
     i = setting.agents[0]
-    # The equilibrium message m has rounding errors, so its payoff can be below the maximum by curvature *
-    # (1e-12 |m|)^2.
+    # Allow deviations a tiny gain, because the equilibrium message has relative rounding errors of up to
+    # 1e-12. The gain is at most the payoff's curvature times the squared error.
     slack = EXACT(25 * (1e-12 * max(np.abs(m).max() for m in nash.values())) ** 2 * nash[i].size)
     at_rest = setting.exact.utility(i, profile)
     for step in deviations(nash[i].shape, 300, seed=1):
@@ -79,7 +79,8 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
 
 
 def test_everybody_prefers_the_equilibrium_to_an_equal_split(setting):
-    """Test that each agent's equilibrium payoff is at least its utility from a free equal share c/N.
+    """Test that each agent's equilibrium payoff is at least its utility from a free equal share of the
+    capacity.
 
     This holds because x_i* maximises v_i(x) - lambda.x and the tax is lambda.(x_i* - c/N).
     """
@@ -187,7 +188,8 @@ def test_optimum_is_what_a_numerical_solver_finds():
         capacities, {i: build(utilities.spec(i)) for i in utilities.agents}
     ).optimum()
     x = np.array([got.allocation[i] for i in utilities.agents])
-    # The solver's tolerance on the loss is 1e-14, so x is accurate to about its square root.
+    # The numerical solver minimises its objective to 1e-14, so expect its solution to be accurate only to
+    # about the square root of that.
     np.testing.assert_allclose(x.ravel(), found.x, rtol=0, atol=1e-5)
     assert got.welfare == pytest.approx(-found.fun, rel=1e-10)
 

@@ -355,7 +355,7 @@ def row_norms(net, kappa, at=None):
 def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
     graph = random_tree(8, 4)
     utilities = quadratics(graph, 6, high=3.0)
-    # Avoid the default price scale, at which the Jacobian's rows for the agents' demands would be zero.
+    # Avoid the default price scale, at which the derivatives of the best-response demands would all be zero.
     net = Network(graph, utilities, variant, delta=7.0)
     got = row_norms(net, kappa)
     delta, n = 7.0, len(net.agents)
@@ -411,8 +411,9 @@ def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, 
 
 
 def distance(net, m, other):
-    """Return the distance between two message profiles in the summary mechanism's weighted norm (kappa = 1).
-    A neighbour's copy of an agent's demand has that agent's weight.
+    """Return the distance between two message profiles in the summary mechanism's weighted maximum norm.
+
+    The norm's per-hop factor kappa is 1, so a neighbour's copy of an agent's demand has that agent's weight.
     """
     difference = {i: rows - other[i] for i, rows in m.items()}
     echoes = {

@@ -97,7 +97,8 @@ def test_quadratics_are_exact_after_diameter_plus_one_rounds_and_not_before(name
             off = max(float(np.abs(m[i] - nash[i]).max()) for i in nash)
             allocation = net.allocations(m)
             gap = max(float(np.abs(allocation[i] - optimum.allocation[i]).max()) for i in nash)
-            # The tolerance grows with N, because a message entry is a sum of up to N demands.
+            # The tolerance grows with the number of agents, because a message entry can be a sum of that many
+            # demands.
             assert (off <= 1e-13 * size * len(graph)) == (k > net.diameter)
             assert (gap <= 1e-12 * max(shares, size)) == (k >= net.diameter)
             m = net.beta(m)

@@ -114,7 +114,9 @@ def test_order_of_stepping_does_not_matter(graph):
 
 @pytest.mark.parametrize("directed", [False, True])
 def test_every_id_is_said_by_every_agent_exactly_once(directed):
-    """Discovery sends N ids per link, independently of the diameter."""
+    """Test that network discovery sends each agent's id exactly once per link, whatever the graph's
+    diameter.
+    """
     graph = random_graph(9, 1, directed)
     for says in surveyed(graph).said.values():
         ids = [word for say in says for word in flatten(say.body) if isinstance(word, str)]

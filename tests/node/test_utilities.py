@@ -117,8 +117,8 @@ def test_separable_is_said_of_those_only_whose_goods_do_not_meet(utility, data):
             y = data.draw(vectors(utility.goods, -20, 20))
             y[k] = x[k]
             assert utility.gradient(x)[k] == utility.gradient(y)[k]
-    # Only quadratic forms are checked for coupled goods. A user's class may be separable without declaring
-    # it.
+    # A quadratic form that is not marked as separable must really couple its goods. Other utilities are
+    # exempt, because a user's class may be separable without declaring it.
     elif isinstance(utility, QuadraticForm):
         assert np.any(utility.hessian != np.diag(np.diag(utility.hessian)))
 

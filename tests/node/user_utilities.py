@@ -6,7 +6,9 @@ import numpy as np
 
 
 class PseudoHuber:
-    """The utility sigma x - low x^2/2 - gap w^2 (sqrt(1 + u^2) - 1), where u = (x - m)/w.
+    """A valid user-defined utility that is not quadratic, based on the pseudo-Huber function.
+
+    It is sigma x - low x^2/2 - gap w^2 (sqrt(1 + u^2) - 1), where u = (x - m)/w.
 
     Its curvature lies in (low, low + gap].
     """
@@ -35,7 +37,9 @@ class Hinting(PseudoHuber):
 
 
 class Coupled:
-    """The non-separable utility sigma.x - |x|^2/4 - log(sum of cosh(r.x) over rows r).
+    """A valid user-defined utility in which the marginal value of each good depends on the other goods.
+
+    It is sigma.x - |x|^2/4 - log(sum of cosh(r.x) over rows r).
 
     The eigenvalues of -Hess of the second term lie within [0, the largest |r|^2].
     """

@@ -89,7 +89,8 @@ def test_impatient_ctrl_c_does_not_cut_the_clean_up_short(endless):
         command.press_ctrl_c()
         time.sleep(0.01)
     finished = command.wait()
-    # The last Ctrl-C may arrive while the interpreter is already exiting.
+    # Also accept death by SIGINT, because the last Ctrl-C may arrive while the interpreter is already
+    # exiting.
     assert finished.code in (130, -signal.SIGINT)
     assert finished.err.strip() == "vicinal: ended by SIGINT; every process has been stopped"
     assert not table.family()
@@ -271,7 +272,8 @@ async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
 
 
 def test_agent_that_is_told_to_end_while_it_connects_ends():
-    # uvloop never calls connection_lost for a connection that is cancelled while it is being opened.
+    # Test with uvloop, where a shutdown could hang: it never calls connection_lost for a connection that is
+    # cancelled while being opened.
     uvloop = pytest.importorskip("uvloop")
 
     async def connect_and_cancel():

@@ -294,7 +294,8 @@ async def test_what_is_no_message_is_counted_and_changes_nothing(held, expected,
             )
         # An invalid message for the next round displaces the hub's real one, which must be retransmitted.
         speaker.publish(say, unacceptable(held.voice, HUB, round_ + 1, body)[0])
-        # The empty message is a marker. Once the leaves have rejected it, the previous one has arrived too.
+        # Send an empty message as a marker. Once the leaf agents have rejected it, the test knows that the
+        # previous message has arrived too.
         speaker.publish(say, b"")
         sent["undecodable"] += len(LEAVES)
         await run.until(

@@ -43,7 +43,7 @@ SCENARIOS = {
 
 @pytest.fixture(scope="module", params=SCENARIOS)
 def by_command(request, vicinal_of_module):
-    """A scenario and the output of ``vicinal run --json`` for it."""
+    """A fixture that gives a scenario and the output of running it with ``vicinal run --json``."""
     name, *overrides = SCENARIOS[request.param]
     options = [f"--set={override}" for override in overrides]
     return load_scenario(name, overrides), vicinal_of_module(

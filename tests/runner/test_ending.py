@@ -10,8 +10,8 @@ from vicinal.runner.record.parquet import ChunkWriter, read
 
 
 def recorded(tmp_path, *rows):
-    """Write and load measurements given as (agent, epoch, round, step) tuples, with allocation = 10
-    * step.
+    """Record one measurement per (agent, epoch, round, step) tuple, and return the record as read back from
+    disk. Each measurement's allocation is ten times its step.
     """
     writer = ChunkWriter(tmp_path, "r")
     for agent, epoch, at, step in rows:

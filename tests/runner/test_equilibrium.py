@@ -31,7 +31,9 @@ NETWORKS = [
 
 
 def valued(factor: float) -> str:
-    """Return an override that multiplies the Abilene scenario's utilities by ``factor``."""
+    """Return a ``key=value`` scenario setting that multiplies every agent's utility in the Abilene scenario
+    by ``factor``.
+    """
     return f"environment.valuations.w={{uniform=[{5.0 * factor!r}, {20.0 * factor!r}]}}"
 
 
@@ -73,8 +75,8 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
 
 
 def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
-    # The tax terms for unused capacity scale with (eta * price)^2, and the utilities' concavity scales with
-    # the price. So only eta^2 times the scale of money matters.
+    # Multiplying all utilities by 10,000 must divide the largest valid eta by 100. The tax on unused capacity
+    # grows with (eta * price)^2, but the utilities' concavity grows only with the price.
     def largest(factor: float) -> float:
         return float(
             re.search(r"at most ([0-9.e-]+),", refused(ABILENE, valued(factor), "mechanism.eta=99.0"))[1]

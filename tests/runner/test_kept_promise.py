@@ -23,8 +23,8 @@ def test_taxes_that_come_to_nothing_are_balanced_however_they_round():
 
 
 def test_a_last_word_said_otherwise_to_one_neighbour_is_no_kept_promise():
-    """Test that a run fails if an agent sends one neighbour an altered last message. The altered first row
-    changes that neighbour's tax but no allocation.
+    """Test that a run fails if an agent sends one neighbour an altered last message. The alteration changes
+    that neighbour's tax but no allocation.
     """
     loaded = load_scenario("ring-12")
     parts = loaded.parts("test")

@@ -95,7 +95,7 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
 
 
 def rows(*given):
-    """Build a run's measurements from (agent, epoch, round, amount in use) tuples."""
+    """Build a run's measurements from tuples of (agent, epoch, round, allocation that the agent is using)."""
     agents = tuple(sorted({row[0] for row in given}))
     return Record(
         run="r",
@@ -117,14 +117,15 @@ def test_an_excess_in_an_epoch_before_the_last_is_seen():
     over = rows(("a1", 0, 3, 2.0), ("a2", 0, 3, 3.0), *fine)
     assert overshoot_of(over, contracts, (0, 1)) == pytest.approx(0.25)
     assert overshoot_of(over, contracts, (1,)) == 0.0
-    # Amounts from different rounds are not simultaneous and must not be added up.
+    # Allocations from different rounds are not used at the same time, so together they do not overload the
+    # link.
     assert overshoot_of(rows(("a1", 0, 3, 3.0), ("a2", 0, 4, 3.0)), contracts, (0,)) == 0.0
 
 
 def test_what_a_group_takes_is_not_guessed_from_some_of_its_members():
     contracts = contracts_of(load_scenario("network-microgrid-7"))
-    # The three agents get the same amount, which loads a 12-unit link with weights 0.4, 0.4 and 0.2. Only
-    # house-1 is on the branch link.
+    # The three agents get the same allocation, and load a link of capacity 12 with the weights 0.4, 0.4 and
+    # 0.2. Of the three, only house-1 also uses the branch link.
     three = [("bakery", 0, 1, 20.0), ("house-1", 0, 1, 20.0), ("house-2", 0, 1, 20.0)]
     assert overshoot_of(rows(*three), contracts, (0,)) == pytest.approx(20.0 / 7.0 - 1.0)
     assert overshoot_of(rows(*three[:2]), contracts, (0,)) == 0.0

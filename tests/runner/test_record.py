@@ -496,7 +496,7 @@ async def test_a_lost_connection_is_made_again_and_what_was_missed_is_taken_in_t
     await one.event("ready", 2)
     assert one.transport is not first
     assert one.transport.subscribed == ["r1/+/telemetry"]
-    one.transport.deliver("a", first=4, last=True)  # rows 2 and 3 were lost with the connection
+    one.transport.deliver("a", first=4, last=True)  # measurements 2 and 3 were lost with the connection
     one.transport.deliver("a", first=2)
     one.transport.deliver("a", first=4, last=True)
     one.transport.deliver("b", columns=(), rounds=(), last=True)

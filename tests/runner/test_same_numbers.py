@@ -84,7 +84,8 @@ def test_all_commands_agree(mechanism, tmp_path):
 
     if loaded.family.deviations is not None:
         honest, _ = honestly(ExperimentSetup.of(loaded), ())
-        # `vicinal deviate` uses a stricter stopping rule for network mechanisms
+        # For network mechanisms, compare welfare only within the run's tolerance, because `vicinal deviate`
+        # uses a stricter stopping rule for them.
         if "steps" in result.numbers:
             assert honest.unit == "steps"
             assert honest.welfare == pytest.approx(welfare, rel=result.tolerance)

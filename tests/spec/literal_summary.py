@@ -20,7 +20,7 @@ Cell = tuple[int, tuple[int, ...]]
 @dataclass(frozen=True)
 class Summary:
     """An independent implementation of the summary mechanism's "plain" variant, in which all agents have the
-    same weight. The capacities c have shape (K,).
+    same weight. ``c`` holds one capacity per good.
 
     Attributes:
         tree, v: the network.
@@ -49,9 +49,10 @@ class Summary:
         return tuple(rng.normal(0, size, part.shape) for part in self.zero())  # type: ignore[return-value]
 
     def said_by(self, i: int) -> list[Cell]:
-        """Return the positions of agent i's message rows in the message profile. Its demand y_i comes first,
-        then its subtree sums n_i^j, then its copies q_i^j of demands, each in ascending order of the
-        neighbour j.
+        """Return where the parts of agent i's message are stored in the arrays of all agents' messages.
+
+        Its demand y_i comes first, then its subtree sums n_i^j, then its copies q_i^j of demands, each in
+        ascending order of the neighbour j.
         """
         edges = [(1, (self.tree.at[i, j],)) for j in self.tree.near[i]]
         return [(0, (i,)), *edges, *((2, (int(j),)) for j in np.flatnonzero(self.tree.phi == i))]
@@ -84,12 +85,12 @@ class Summary:
         return (q + A) / self.delta
 
     def linear(self, m: Profile) -> Array:
-        """Return every agent's payment for the amount above an equal share, p_i.(x_i - c/N)."""
+        """Return every agent's payment: its price times the quantity that it gets beyond an equal share."""
         return (self.price(m) * (self.allocation(m) - self.c / self.size)).sum(axis=1)
 
     def squares(self, m: Profile) -> Array:
-        """Return each agent's tax penalty for relaying inaccurately. It adds the squared errors of the
-        agent's subtree sums, |n_i^j - B_i^j|^2, and of its copies of demands, |q_i^j - y_j|^2.
+        """Return each agent's tax penalty for relaying inaccurately: the total squared error in its sums of
+        demands over subtrees and in its copies of neighbours' demands.
         """
         total = np.zeros(self.size)
         np.add.at(total, self.tree.tail, np.square(m[1] - self.B(m)).sum(axis=1))
@@ -121,8 +122,8 @@ class Summary:
 
 @dataclass(frozen=True)
 class Weighted(Summary):
-    """The "weighted" variant of the summary mechanism. The agents' weights w, shape (N,), lie in (0, 1/2) and
-    sum to 1.
+    """The "weighted" variant of the summary mechanism. ``w`` holds one weight per agent; the weights lie in
+    (0, 1/2) and sum to 1.
     """
 
     w: Array = None  # type: ignore[assignment]
@@ -143,8 +144,8 @@ class Weighted(Summary):
 
 @dataclass(frozen=True)
 class AnchoredPrivate(Weighted):
-    """The "anchored" variant of the summary mechanism for private goods. It adds the tax (1 - w_i)/(2 delta)
-    |q - y_i|^2 on the gap between a demand y_i and a neighbour's copy q of it.
+    """The "anchored" variant of the summary mechanism for private goods. It adds a tax on the squared gap
+    between an agent's demand and a neighbour's copy of that demand.
     """
 
     @property
@@ -187,7 +188,7 @@ class AnchoredPublic(AnchoredPrivate):
 
 
 def water_filling(a: Array, cap: float) -> Array:
-    """Return the weights w_i = min(cap, s a_i), with s chosen so that they sum to 1."""
+    """Return agent weights that sum to 1 and are proportional to ``a``, except that none exceeds ``cap``."""
     a = np.asarray(a, dtype=float)
     capped = np.zeros(len(a), dtype=bool)
     while True:

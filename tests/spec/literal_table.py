@@ -42,15 +42,17 @@ class Table:
 
     @property
     def echo(self) -> Array:
-        """The exponent of the damping xi that each agent undoes when a neighbour relays the agent's own
-        demand back to it, shape (N,).
+        """For each agent, the number of hops of damping to undo when a neighbour relays the agent's own
+        demand back to it.
         """
         return np.ones(self.net.size) if self.printed else self.net.g
 
     @cached_property
     def _powers(self) -> tuple[Array, Array]:
-        """The factors by which relayed demands are damped on arrival: xi^e(i,r), shape (N, N, 1), for the
-        other agents' demands, and xi^g_i, shape (N, 1), for an agent's own.
+        """The factors by which relayed demands have been damped when they reach each agent.
+
+        The first array, xi^e(i,r) of shape (N, N, 1), is for the other agents' demands. The second, xi^g_i of
+        shape (N, 1), is for an agent's own.
         """
         return (self.xi**self.net.e)[:, :, None], (self.xi**self.echo)[:, None]
 
@@ -63,14 +65,14 @@ class Table:
         return rng.normal(0, size, Y.shape), rng.normal(0, size, Q.shape)
 
     def said_by(self, i: int) -> list[Cell]:
-        """Return the positions of agent i's message rows in the message profile: its demand y_i, then its
-        copy q_i^r of the demand of each agent r = 0..N-1.
+        """Return where the parts of agent i's message are stored in the arrays of all agents' messages. Its
+        demand comes first, then its copy of each agent's demand.
         """
         return [(0, (i,)), *((1, (i, r)) for r in range(self.net.size))]
 
     def decoded(self, Q: Array) -> tuple[Array, Array]:
-        """Decode the relayed demands Q. Return each agent's own demand as relayed back to it (Z_i^i) and its
-        sum of the others' demands (S_i), both of shape (N, K).
+        """Decode the relayed demands Q. Return each agent's own demand as relayed back to it, and its sum of
+        the others' demands. Both have shape (agents, goods).
         """
         n = self.net.size
         Z = Q[self.net.hop, np.arange(n)] / self._powers[0]
@@ -122,7 +124,7 @@ class Table:
 
 @dataclass(frozen=True)
 class Private(Table):
-    """The reference mechanism for private goods, with capacities ``c`` of shape (K,).
+    """The reference mechanism for private goods. ``c`` holds one capacity per good.
 
     ``without_share`` selects thesis (4.63) as printed, which lacks the term -c/N (erratum E3).
     """

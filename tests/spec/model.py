@@ -52,8 +52,8 @@ class Net:
                     self.hop[i, i] = min(self.near[i], key=lambda j, i=i: (self.d[j, i], j))
                 else:
                     self.hop[i, r] = min(j for j in self.near[i] if self.d[j, r] == self.d[i, r] - 1)
-        # The exponents of the damping in relayed demands. g_i = d(n(i,i), i) applies to agent i's own demand,
-        # and e(i,r) = max(1, d(i,r) - 1) to agent r's. Here d is the distance and n the next hop.
+        # Count how often a relayed demand has been damped when it reaches agent i. The count is g_i for the
+        # agent's own demand, and e(i,r) for the demand of agent r.
         self.g = np.array([self.d[self.hop[i, i], i] for i in range(n)])
         self.e = np.maximum(1, self.d - 1)
         self.diameter = int(self.d.max())
@@ -78,8 +78,8 @@ class Tree:
         self.at = index
         self.tail = np.array([i for i, _ in self.edges])  # the agent i of each edge (i, j)
         self.head = np.array([j for _, j in self.edges])  # the neighbour j of each edge (i, j)
-        # Pair each edge (i, j) with every onward edge (j, k), k != i. The total demand behind j (B_i^j)
-        # includes the sums n_j^k on those onward edges.
+        # Pair each edge (i, j) with every onward edge (j, k), k != i. The total demand on j's side of the
+        # tree includes the sums of demands for those onward edges.
         pairs = [(index[i, j], index[j, k]) for i, j in self.edges for k in self.near[j] if k != i]
         self.into = np.array([a for a, _ in pairs], dtype=int)
         self.out_of = np.array([b for _, b in pairs], dtype=int)
@@ -114,14 +114,19 @@ class Tree:
 
 @dataclass(frozen=True)
 class Quadratics:
-    """The utilities v_i(x) = x'H_i x / 2 + s_i.x. H is negative definite of shape (N, K, K); s is (N, K)."""
+    """The quadratic utility functions of all agents.
+
+    Agent i has v_i(x) = x'H_i x / 2 + s_i.x. H is negative definite of shape (N, K, K); s is (N, K).
+    """
 
     H: Array
     s: Array
 
     @property
     def curvature(self) -> tuple[Array, Array]:
-        """The lowest and highest eigenvalues of -H_i, shape (N,) each."""
+        """Each agent's lowest and highest curvature: the extreme eigenvalues of its utility's negated
+        Hessian.
+        """
         eigenvalues = np.linalg.eigvalsh(-self.H)
         return eigenvalues[:, 0], eigenvalues[:, -1]
 
@@ -132,7 +137,9 @@ class Quadratics:
         return np.einsum("ikl,il->ik", self.H, X) + self.s
 
     def demand(self, P: Array, ridge: Array | float = 0.0) -> Array:
-        """Return argmax v_i(x) - p_i.x - ridge_i |x|^2 / 2 for every agent."""
+        """Return each agent's demand at the prices P: the allocation x that maximises its utility minus its
+        payment and the penalty ridge |x|^2 / 2.
+        """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))
         if P.shape[1] == 1:
             return (P - self.s) / (self.H[:, :, 0] - ridge[:, None])
@@ -142,7 +149,10 @@ class Quadratics:
 
 @dataclass(frozen=True)
 class LogCosh:
-    """The utilities v_i(x) = sum_k s x - low x^2 / 2 - (high - low) log cosh x, with -v'' in (low, high]."""
+    """Non-quadratic utility functions for all agents, with curvatures in (low, high].
+
+    Agent i has v_i(x) = sum_k s x - low x^2 / 2 - (high - low) log cosh x.
+    """
 
     low: Array
     high: Array
@@ -227,7 +237,9 @@ def private_optimum(v: Utilities, c: Array) -> tuple[Array, Array]:
 
 
 def _slopes(v: Utilities, X: Array) -> Array:
-    """Return the negative slope of total demand, sum_i (-Hess v_i(x_i))^-1."""
+    """Return the matrix of rates at which total demand falls as prices rise. It is the sum of the inverses of
+    the utilities' negated Hessians.
+    """
     if isinstance(v, Quadratics):
         return np.linalg.inv(-v.H).sum(axis=0)
     h = v.low + (v.high - v.low) * (1 - np.tanh(X) ** 2)

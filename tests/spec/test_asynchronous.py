@@ -74,9 +74,10 @@ def test_without_delay_and_loss_a_tick_is_a_round(name):
 
 @pytest.mark.parametrize("name", ["private", "public", "anchored private", "anchored public"])
 def test_a_storm_costs_about_ten_ticks_a_round(name):
-    """Test that asynchronous play under faults needs about ten ticks per round of synchronous play. A message
-    is about 15 ticks old when replaced: agents idle in half the ticks, the mean delay is 10.5, and 30 % are
-    lost.
+    """Test that asynchronous play under faults needs about ten ticks per round of synchronous play.
+
+    A message is about 15 ticks old when replaced: agents idle in half the ticks, the mean delay is 10.5
+    ticks, and 30 % of messages are lost.
 
     Reference values: 462-509 ticks for 53 rounds, 239-275 for 28, and 168-176 for 17.
     """

@@ -46,8 +46,8 @@ def test_the_bound_is_that_of_section_4(name, kind, mode):
         h = float(v.curvature[0][i])
         ends = (h, h) if mode == "tuned" else (1 / ETA, ETA)
         rows += [row_y(net, i, kind, got.xi, got.delta, 1 / e if kind == "private" else e) for e in ends]
-    # The tolerance allows for cancellation in the test's formula. Its sum of decoding weights S_i has a
-    # rounding error of 1e-16 N, and exceeds N-1 only by the order of 1 - xi >= 1e-5.
+    # The tolerance allows for cancellation in the test's formula, which subtracts sums that may differ by
+    # only about 1e-5. Their rounding error is 1e-16 per agent.
     assert got.bound == pytest.approx(max(got.xi, *rows), rel=1e-9)
     assert got.bound < 1
 
@@ -88,8 +88,8 @@ UTILITIES = {
 def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind, utilities):
     drawn = UTILITIES[utilities](hears)
     if utilities == "woven" and len(hears) < 5:
-        # For a contraction, the ratio of the highest to the lowest curvature must be below N - 1, for N
-        # agents.
+        # Narrow the range of curvatures on small networks. A contraction needs the ratio of the highest to
+        # the lowest curvature to be below the number of agents minus 1.
         drawn = samples.woven(hears, eta=1.2)
     routes = samples.routes(hears)
     rules = {"mechanism": f"{kind}-goods", "eta": 6.0, "parameters": "tuned", "unguaranteed": False}

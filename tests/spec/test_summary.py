@@ -39,8 +39,11 @@ TREES = {"random": random_tree(9, 1), "path": nx.path_graph(6), "star": nx.star_
 def log_cosh(
     n: int, seed: int, ratio: float, kind: str, shares: tuple[float, ...] = (), goods: int = 1
 ) -> LogCosh:
-    """Sample log-cosh utilities in which each agent's k varies by a factor between 1.2 and ``ratio``. k is
-    the inverse curvature -1/v'' for private goods, and the curvature -v'' for public goods.
+    """Sample log-cosh utilities in which each agent's highest curvature is between 1.2 and ``ratio`` times
+    its lowest.
+
+    The ranges are those of the inverse curvature -1/v'' for private goods, and of the curvature -v'' for
+    public goods.
 
     ``shares`` gives the first agents' fractions of the sum of all midpoints.
     """
@@ -88,7 +91,9 @@ def make(kind: str, tree: Tree, v: Utilities, cap: float = 0.45) -> Summary:
 
 
 def solution(mechanism: Summary) -> tuple[Array, Array, tuple[Array, Array, Array]]:
-    """Return the optimal allocation and the equilibrium prices, both (N, K), and the Nash profile."""
+    """Return the optimal allocation, the equilibrium prices and the equilibrium messages. The first two have
+    shape (agents, goods).
+    """
     n, v = mechanism.size, mechanism.v
     if isinstance(mechanism, AnchoredPublic):
         x, mu = public_optimum(v)
@@ -312,7 +317,7 @@ def limit(mechanism: Summary, i: int, k: float) -> float:
 def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     tree = Tree(TREES[name])
     mechanism = make(kind, tree, thesis(tree.size, 3))
-    # Avoid the best price scale, at which the Jacobian's rows for demands are zero in the anchored variants.
+    # Avoid the best price scale, at which the anchored variants' best-response demands have zero derivatives.
     if isinstance(mechanism, Weighted):
         mechanism = replace(mechanism, delta=1.3 * mechanism.delta)
     k = ranges(mechanism.v, kind)[0]
@@ -352,7 +357,8 @@ def test_no_step_ever_stretches_the_weighted_norm_by_more_than_the_checkable_num
             rng.choice([-1.0, 1.0], part.shape) * w[:, None] if k % 2 else rng.normal(size=part.shape)
             for part, w in zip(one, weights, strict=True)
         ]
-        # Sometimes move all message entries in the same direction, which attains the Jacobian's row sums.
+        # Sometimes move all message entries in the same direction, which is the worst case for the
+        # contraction bound.
         if k % 4 == 1:
             signs = [np.abs(part) for part in signs]
         other = tuple(part + step * sign for part, sign in zip(one, signs, strict=True))
@@ -481,8 +487,8 @@ def test_weighted_is_slow_where_the_cap_is_active_and_slower_near_one_half():
     a = uneven(rng.uniform(0.2, 1, 60), (0.6,))
     v = diagonal((-1 / (2 * a))[:, None], rng.uniform(10, 20, (60, 1)))
     taken = [relative_rounds(make("weighted", tree, v, cap)) for cap in (0.49, 0.45, 0.40)]
-    # The expected round counts for these three weight caps are 660, 139 and 143, measured on another random
-    # tree.
+    # Compare the round counts only roughly, because the reference values for these weight caps (660, 139 and
+    # 143) were measured on another random tree.
     assert taken[0] == pytest.approx(660, rel=0.05)
     assert taken[1] == pytest.approx(139, rel=0.05)
     assert taken[2] < 150

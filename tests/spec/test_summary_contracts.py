@@ -144,8 +144,8 @@ def unit(literal):
 
 
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
-    """Test that the agents' residuals together give the weighted norm (kappa = 1) of the best responses minus
-    the messages. This shows that every message entry is measured by some agent.
+    """Test that every message entry counts towards some agent's residual. Together the residuals must give
+    the weighted norm of the difference between all best responses and all messages.
     """
     _, hears, literal, mine, _ = instance
     weights = norm_weights(literal, 1.0)

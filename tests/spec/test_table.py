@@ -44,7 +44,9 @@ CASES = [(kind, name, goods) for kind in ("private", "public") for name in GRAPH
 def instance(
     kind: str, name: str, goods: int, seed: int = 3
 ) -> tuple[Table, tuple[Array, ...], Array, Array]:
-    """Return a mechanism that converges, its Nash profile, and the optimal allocation and prices (N, K)."""
+    """Return a mechanism that converges, its equilibrium messages, and the optimal allocation and prices. The
+    last two have shape (agents, goods).
+    """
     net = Net(GRAPHS[name])
     n, v = net.size, thesis(net.size, seed, goods)
     if kind == "private":
@@ -74,8 +76,8 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(case):
     for i in (0, mechanism.net.size - 1):
         own = game.message(mechanism, reply, i)
         slope = game.gradient(mechanism, m, i, own, 8.0)
-        # The payoff is quadratic, so the finite difference has only a rounding error: that of a payoff near
-        # 1e5, divided by the step of 8.
+        # Scale the tolerance with the payoff, which is near 1e5. The finite difference of a quadratic payoff
+        # is exact except for that payoff's rounding error.
         scale = max(1.0, abs(game.utility_of(mechanism, m, i, own)))
         assert np.abs(slope).max() <= 1e-12 * scale
 

@@ -33,8 +33,9 @@ _SMALLEST, _LARGEST = 2.0**-70, 2.0**60
 
 class _Point(NamedTuple):
     position: float
-    total: Vector  # shape (ROWS,)
-    # This agent's reply, shape (ROWS,). A central search stores all N agents' replies, shape (ROWS, N).
+    total: Vector  # the sum of all agents' replies at this point, shape (ROWS,)
+    # This agent's encoded demand or marginal value at this point, shape (ROWS,). A central search stores one
+    # column per agent.
     own: Matrix
 
 
@@ -60,8 +61,8 @@ class _Bracket:
         if far is None:
             return near.position * np.arange(2.0, CANDIDATES + 2.0)
         width = far.position - near.position
-        # The even grid shrinks the bracket 16-fold whatever the function. The points around the secant's
-        # root end the search early where the function is smooth.
+        # Try two sets of points. An evenly spaced grid always shrinks the search interval 16-fold, and points
+        # near the linearly interpolated root end the search early if the function is smooth.
         grid = near.position + width * np.arange(1, 16) / 16.0
         root = near.position + width * self._fraction(near, far, _RESOLUTION)
         step = _RESOLUTION * root
@@ -91,8 +92,11 @@ class _Bracket:
             self.done = not width > max(_RESOLUTION * abs(self.far.position), _SMALLEST * self.unit)
 
     def estimate(self) -> tuple[float, Any]:
-        """Return the estimated root and this agent's demand or marginal value at that root. Both are
-        interpolated between the bracket's ends, so that all agents' values sum to the target.
+        """Return the estimated clearing price and this agent's demand at that price. For a public good,
+        return the estimated level and this agent's marginal value.
+
+        Both numbers are interpolated between the bracket's ends, so that all agents' values sum to the
+        target.
         """
         assert self.near is not None
         near, far = self.near, self.far or self.near
@@ -109,8 +113,8 @@ class _Bracket:
         return near.position + fraction * (far.position - near.position), own
 
     def _side(self, point: _Point) -> float:
-        """Return 1 if the sum of the agents' replies at this point exceeds the target, and -1 if it falls
-        short. Return 0 if the difference is within rounding error.
+        """Return 1 if the agents' total demand (or marginal value) at this point exceeds the target, and -1
+        if it falls short. Return 0 if the difference is within rounding error.
         """
         finite, infinite, size = point.total
         if infinite:
@@ -136,7 +140,7 @@ class RootSearch:
 
     @property
     def done(self) -> bool:
-        """Whether every bracket has converged or stalled."""
+        """Whether the search has converged or stalled for every good."""
         return all(bracket.done for bracket in self._brackets)
 
     @property
@@ -150,7 +154,9 @@ class RootSearch:
         return None
 
     def candidates(self) -> Matrix:
-        """Return the prices, or levels of a public good, to try next, shape (CANDIDATES, K)."""
+        """Return the prices (or levels of a public good) to try next, with one row per candidate and one
+        column per good.
+        """
         return np.column_stack([bracket.candidates() for bracket in self._brackets])
 
     def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
@@ -182,8 +188,10 @@ class RootSearch:
 
 
 def reply(utility: Utility, respond: Callable[[Vector], Vector], candidates: Matrix) -> Matrix:
-    """Evaluate an agent's demand or marginal value (``respond``) at all candidate prices or levels. The
-    result has shape (K, CANDIDATES, ROWS) and encodes infinite answers as finite numbers.
+    """Evaluate an agent's demand or marginal value (``respond``) at all candidate prices or levels.
+
+    The result has shape (goods, CANDIDATES, ROWS). Its last axis encodes each answer, which may be infinite,
+    as finite numbers.
     """
     values = np.array([respond(candidate) for candidate in candidates])
     low, high = bounds_of(utility)

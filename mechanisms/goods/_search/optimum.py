@@ -60,7 +60,8 @@ class SearchedGoods(GoodsProblem):
         errors = []
         for utility, share, paid in zip(self.utilities.values(), x, p, strict=True):
             low, high = bounds_of(utility)
-            # A projected gradient step has length 0 exactly where the share is optimal at its price.
+            # Measure each share's error by the length of a projected gradient step, which is 0 if and only if
+            # the share is optimal at its price.
             step = (utility.gradient(share) - paid) / np.maximum(price / amount, utility.curvature[1])
             errors.append((np.clip(share + step, low, high) - share) / amount)
         if self._public:

@@ -31,7 +31,7 @@ NORM = "none: price search"
 
 
 class _PrivateTable(PrivateGoods):
-    # Only the convergence of best response needs three agents. The equilibrium also exists with two.
+    # The price search accepts two agents, because a third is needed only for best-response play to converge.
     _least_agents = 2
 
 
@@ -61,7 +61,9 @@ class Seat:
 
     @property
     def share(self) -> Vector:
-        """The amount that an agent gets free of charge: c/N of private goods, zero of a public good."""
+        """The quantity of each good that an agent gets free of charge. It is an equal share of the capacity
+        for private goods, and zero for a public good.
+        """
         return _share(self.rules, self.agents)
 
     @property

@@ -83,7 +83,9 @@ def public_goods(x: Vector, utilities: Mapping[str, Utility]) -> float:
 
 
 def _bounds(utilities: Mapping[str, Utility], agents: list[str]) -> tuple[Vector, Vector]:
-    """Return lower and upper bounds on the eigenvalues of -Hess v_i, shape (N,) each."""
+    """Return two arrays with one entry per agent: the lower and upper bounds on its utility's curvature (the
+    eigenvalues of the negated Hessian).
+    """
     low = np.array([float(utilities[i].curvature[0].min()) for i in agents])
     high = np.array([float(utilities[i].curvature[1].max()) for i in agents])
     return low, high

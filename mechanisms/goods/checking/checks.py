@@ -37,12 +37,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# A deviation's relative gain up to this value is attributed to rounding. The terms of a payoff cancel, and
-# the deviation search and the agents add them in different orders. A faulty tax rule would allow far larger
-# gains.
+# The tolerance for an agent's relative gain from deviating. Rounding causes small gains, because the check
+# and the agents add a payoff's cancelling terms in different orders. A faulty tax rule would allow far larger
+# ones.
 GAIN = 1e-9
-# Deviations are searched for at most this many agents, evenly spread over the ids. The closed-form best
-# response is tried for all agents.
+# The maximum number of agents, evenly spread over the ids, for which profitable deviations are searched
+# numerically. The closed-form best response is tried for all agents.
 SEARCHED = 2000
 
 
@@ -148,8 +148,8 @@ class _Case:
         )
 
     def _without_a_program(self, why: str) -> Check:
-        """Check that the allocation is optimal when cvxpy gives no solution. This fallback uses the same
-        gradients as the agents and is not independent, so it can find a failure but never reports a pass.
+        """Check that the allocation is optimal when cvxpy gives no solution. This fallback never reports a
+        pass, because it relies on the same gradient code as the agents.
 
         The verdict is either "fail" or "not checked".
         """
@@ -236,9 +236,10 @@ class _Case:
     def _gain(self) -> float:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
-        # A message at distance r from the best response loses at most r^2 / 2 times the payoff's curvature.
-        # That curvature comes from the utility, the tax's squared penalties (2 each), and the tax on the gap
-        # between the agent's demand and a neighbour's copy of it.
+        # Tolerate the gain that remains because agents stop at a small distance r from their best responses:
+        # at most r^2 / 2 times the payoff's curvature. That curvature comes from the utility, the tax's
+        # squared penalties (2 each), and the tax on the gap between the agent's demand and a neighbour's copy
+        # of it.
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
@@ -295,8 +296,8 @@ class _Case:
         return restful, max(others, default=0.0)
 
     def _infeasibility(self, x: Matrix) -> float:
-        """Return the relative amount by which the allocation x, shape (N, K), misses the capacities. For a
-        public good, return how much the agents' levels differ instead.
+        """Return the relative difference between the total allocation and the capacities. For a public good,
+        return how much the agents' levels differ instead. ``x`` has shape (agents, goods).
         """
         if not self.private:
             return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
@@ -305,12 +306,16 @@ class _Case:
         return float(np.abs(total - capacities).max()) / self._capacity()
 
     def _capacity(self) -> float:
-        """Return the largest capacity, or N times the scale of a share if all capacities are 0."""
+        """Return the largest absolute capacity. If all capacities are 0, return a typical share times the
+        number of agents instead.
+        """
         return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
 
     def _ends(self, name: str) -> list[dict[str, float]]:
-        """Return a list of one or two dicts that map each agent to its final value of the quantity ``name``.
-        The first comes from the agents' results. The second comes from the last recorded round, if available.
+        """Return each agent's final value of the quantity ``name``, from every source that has it.
+
+        The result is a list of dicts keyed by agent. The first comes from the agents' results, and the second
+        from the last recorded round, if available.
         """
         ends = [{i: float(self.results[i][name]) for i in self.agents}]
         if not self.evidence.free and self.evidence.missing_rounds() is None:
@@ -336,7 +341,9 @@ class _Case:
         )
 
     def _paid(self) -> float:
-        """Return the total of all payments at the optimum, sum |p| |x|."""
+        """Return the money that changes hands at the optimum: |price * share|, summed over agents
+        and goods.
+        """
         prices, x = self.optimum.prices, self.optimum.allocation
         return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
 

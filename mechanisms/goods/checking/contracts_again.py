@@ -117,8 +117,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
     rules, certificate, rest = parts[first].contract, found[first].certificate, games[first].rest
     goods = utilities[first].goods
     block = certificate.norm == BLOCK_NORM
-    # The agents' convergence test looks at single message entries, but the block norm takes the Euclidean
-    # length over K goods. That length can be sqrt(K) times as large.
+    # This factor converts the agents' error limit for single message entries into a limit on the Euclidean
+    # length over all goods, which the block norm measures.
     lengths = math.sqrt(goods) if block else 1.0
 
     def nash(optimum: Optimum) -> Profile:
@@ -147,8 +147,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         guaranteed=certificate.guaranteed,
         threshold=rest.threshold,
         reach=rest.reach * lengths,
-        # With floors or ceilings, residuals are non-increasing only in a norm that undoes the damping xi of
-        # relayed demands. That norm differs from the recorded one by at most the factor xi^-diameter.
+        # With floors or ceilings, let recorded residuals grow by up to xi^-diameter, where xi is the damping
+        # of relayed demands. Residuals are then non-increasing only in a norm that undoes this damping.
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,

@@ -208,7 +208,9 @@ def best_deviation(
 
 
 def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> float:
-    """Return the magnitude of the largest term of the payoff, but at least ``money``."""
+    """Return the magnitude of the largest term in an agent's payoff, or the typical payment ``money`` if that
+    is larger.
+    """
     value = contract.utility.value(outcome.allocation)
     paid = float(np.abs(outcome.price * outcome.allocation).sum())
     return max(money, abs(value), abs(outcome.tax), paid)

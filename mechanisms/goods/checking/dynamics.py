@@ -16,10 +16,11 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# The relative tolerance when the observed convergence rate is compared with its bound. The rate is a ratio of
-# residuals, which are differences of similar numbers and have few accurate digits.
+# The relative tolerance for comparing the observed convergence rate with its bound. It is needed because the
+# rate is computed from residuals, which lose most of their digits to cancellation.
 DIGITS = 1e-6
-# The convergence rate is measured between all pairs of at most this many rounds, evenly spread over the run.
+# The maximum number of rounds, evenly spread over the run, that are compared pairwise to measure the
+# convergence rate.
 ROUNDS = 600
 
 
@@ -56,8 +57,8 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
             CONTRACTION, f"{rounds.size} rounds in which all residuals were recorded; two are needed"
         )
     residuals = values.max(axis=(1, 2))
-    # Messages start at zero and approach their final values, so the final messages determine the size of
-    # rounding errors.
+    # Estimate the rounding errors from the size of the final messages, since messages start at zero and
+    # approach those values.
     noise = 4.0 * rounding(rebuilt, profile) + 1e-300
     if rebuilt.settled is not None:
         return _settled(rounds, residuals, noise, rebuilt.settled, missing)
@@ -109,8 +110,8 @@ def _worst(
     For residuals r and rounds s < t the factor is (r_t / (constant r_s))^(1/(t-s)). The result is (0, None)
     if no pair of residuals exceeds ``noise``.
     """
-    # The bound is r_t <= constant * factor^(t-s) * r_s for the residuals of rounds s < t. If the constant is
-    # 1, checking consecutive rounds suffices. Otherwise distant rounds give a stricter test.
+    # Choose the pairs of rounds s < t on which to test residual[t] <= constant * factor^(t-s) * residual[s].
+    # If the constant is 1, consecutive rounds suffice. Otherwise distant rounds give a stricter test.
     if constant == 1.0:
         s, t = np.arange(rounds.size - 1), np.arange(1, rounds.size)
     else:

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 # Clarabel's tolerances, about as tight as double precision allows.
 SOLVER = {"tol_gap_abs": 1e-12, "tol_gap_rel": 1e-12, "tol_feas": 1e-12, "max_iter": 200}
-# Clarabel's ``max_step_fraction``. Its default of 0.99 is up to ten times less accurate for log-cosh
-# utilities.
+# The ``max_step_fraction`` setting of the Clarabel solver. It is lowered because the default, 0.99, gives up
+# to ten times larger errors for log-cosh utilities.
 _STEP = 0.95
 
 
@@ -55,7 +55,8 @@ def cvxpy() -> Any:
 def private_goods(
     utilities: Mapping[str, Mapping[str, Any]], capacities: Vector, *, at_most: bool = False
 ) -> dict[str, Vector]:
-    """Maximise sum v_i(x_i) subject to sum x_i = c and any floors and ceilings.
+    """Find the allocation of private goods that maximises the agents' total utility. Shares must add up to
+    the capacities and respect any floors and ceilings.
 
     Args:
         utilities: agent -> its utility as the scenario describes it.
@@ -133,7 +134,7 @@ def _solve(problem: Any, **options: float) -> None:
 
 
 def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
-    """Return sum v_i(x_i) as a cvxpy expression, where x_i is row i of x."""
+    """Return the agents' total utility as a cvxpy expression. Row i of ``x`` is agent i's allocation."""
     families = {utility["family"] for utility in utilities}
     terms = []
     for family in sorted(families):
@@ -152,14 +153,16 @@ def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
                 ]
             case "quadratic-form":
                 terms.append(_linear(cp, column("sigma"), z))
-                # With the Cholesky factor -H = L L', the term x'Hx/2 equals -|L'x|^2 / 2.
+                # Write the quadratic term as a sum of squares. If L is the Cholesky factor of the negated
+                # Hessian -H, then x'Hx/2 = -|L'x|^2 / 2.
                 terms += [
                     -0.5 * cp.sum_squares(np.linalg.cholesky(-hessian).T @ z[k])
                     for k, hessian in enumerate(column("hessian"))
                 ]
             case "log-cosh":
                 low, high, width = column("low"), column("high"), column("width")
-                # log cosh u = log(1 + exp 2u) - u - log 2
+                # Express log cosh in functions that cvxpy has, using log cosh u = log(1 + exp 2u) - u - log
+                # 2.
                 u = _by(cp, 1.0 / width, z - column("centre"))
                 bent = cp.logistic(2.0 * u) - u - np.log(2.0)
                 terms += [

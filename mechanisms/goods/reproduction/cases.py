@@ -22,8 +22,8 @@ DYNAMICS: tuple[Dynamics, ...] = ("cournot", "exponential", "k10")
 # The dynamics used in the thesis. Cournot best response is added as a baseline.
 OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 
-# The seeds over which the reference median round counts were taken. A seed determines the random graph and
-# the utilities' coefficients (theta is sampled first, then sigma).
+# The random seeds of the runs, which are also those of the reference round counts. A seed determines the
+# random graph and the utilities' coefficients (theta is sampled first, then sigma).
 SEEDS = range(5)
 # The thesis does not publish its random graph. The graph with this seed gives the same four parameter values
 # that Table 1 of the thesis prints for it.

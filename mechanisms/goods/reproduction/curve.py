@@ -52,8 +52,10 @@ class Curve:
 
     @property
     def relative(self) -> float | None:
-        """The messages' 2-norm distance from the equilibrium, divided by the equilibrium's 1-norm, in the
-        round that reached the tolerance. It is None if the run never reached the tolerance.
+        """The messages' relative distance from the equilibrium when the run reached its tolerance, or None if
+        it never did.
+
+        The 2-norm of the difference is divided by the 1-norm of the equilibrium messages.
         """
         return None if self.reached is None else float(self.message[-1]) / self.nash_norm1
 

@@ -43,7 +43,8 @@ def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     say: Say = next(protocol)
     before: Say | None = None
     while True:
-        # A round's measurements are attached to the next round's message.
+        # Record the previous message, because a round's measurements are attached to the next round's
+        # message.
         if say.record is not None and before is not None and before.kind.startswith("play"):
             said = before.body[0][:, 0].tolist()
             say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(said)}}

@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
 # The number of rounds between two calls of the progress callback ``watch``.
 WATCH_EVERY = 64
-# A curve keeps every round below 2^THIN, then every second one, every fourth from 2^(THIN+1) on, and so on.
+# This exponent limits the size of stored curves. Every round below 2^THIN is stored, and the spacing of
+# stored rounds doubles there and at each further power of two.
 THIN = 9
 
 

@@ -33,8 +33,8 @@ TABLE_ONE: dict[tuple[Mechanism, Graph], tuple[PublishedNumber, PublishedNumber]
     ("public-goods", "er"): (PublishedNumber("1e-03", ".0e"), PublishedNumber("0.8744", ".4f")),
 }
 
-# The thesis states that the relative distance from the equilibrium, ||m_n - m~||_2 / ||m~||_1, is "in the
-# order of" this power of ten when a run reaches its tolerance.
+# The order of magnitude, as a power of ten, that the thesis states for the messages' relative distance from
+# the equilibrium when a run reaches its tolerance. ``Curve.relative`` defines that distance.
 RELATIVE: dict[Mechanism, int] = {"private-goods": -9, "public-goods": -8}
 
 # The median number of rounds that a run needs to reach its tolerance, over the seeds 0 to 4.
@@ -53,8 +53,8 @@ MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("public-goods", "er", "k10"): 298,
 }
 
-# With the tuned price scale, a run may take at most this fraction of the rounds that it takes with the price
-# scale of the convergence proof.
+# The speed-up that tuning must achieve: the maximum ratio of the rounds needed with the tuned price scale to
+# those needed with the price scale of the convergence proof.
 TUNED_SHARE = 1.0 / 7.0
 
 # The tail of a curve counts as straight if a linear fit to log10 of the distance has at least this R^2.

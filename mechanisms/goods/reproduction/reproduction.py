@@ -85,7 +85,7 @@ def report(where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[
 
 
 def record_agreed(out: Path, graphs: list[GoodsCase]) -> None:
-    """Run the agents' agreement on xi and delta for each graph, and save the values."""
+    """Let the agents of each graph agree on the damping xi and the price scale delta, and save the values."""
     rows = []
     for case in graphs:
         curve = play(case, limit=0)

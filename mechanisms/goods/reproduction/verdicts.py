@@ -39,7 +39,9 @@ TAIL = 0.5
 
 @dataclass(frozen=True, slots=True)
 class AgreedParameters:
-    """The xi and delta that the agents of one graph agreed on with ``parameters = "proof"``."""
+    """The damping xi and price scale delta that the agents of one graph chose by the procedure of the
+    convergence proof.
+    """
 
     mechanism: Mechanism
     graph: Graph
@@ -72,8 +74,8 @@ def judge(curves: Iterable[Curve], agreed: Sequence[AgreedParameters]) -> list[L
 
 
 def table_one(agreed: Sequence[AgreedParameters]) -> list[Line]:
-    """Compare the agreed parameters 1 - xi and delta with Table 1 of the thesis, for both mechanisms on both
-    kinds of graph.
+    """Compare the damping and price scale that the agents agreed on with Table 1 of the thesis, for both
+    mechanisms on both kinds of graph.
     """
     lines = []
     for graph in GRAPHS:
@@ -116,7 +118,8 @@ def _cell(
 
 
 def tail_fit(rounds: NDArray[np.int64], values: NDArray[np.float64]) -> tuple[float, float]:
-    """Fit a line to log10 of the distance over a curve's tail, and return (R^2, factor per round).
+    """Fit a line to the tail of a convergence curve on a logarithmic scale. Return the fit's R^2 and the
+    factor by which the distance from the equilibrium shrinks per round.
 
     Later rounds are stored more sparsely, so each point is weighted by the rounds that it represents.
     """
