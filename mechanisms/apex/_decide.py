@@ -26,8 +26,8 @@ def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment = {"kind": "alternatives", "alternatives": list(found.names)}
-    # All agents run in one process, so there is no network latency to hide. Bidding on older charges (lag >
-    # 1) would only raise the regret.
+    # Let each bid wait for the previous round's charge (lag 1). Overlapping rounds would only raise the
+    # regret, because all agents run in one process and there is no network latency to hide.
     return _scenario(found.scores, environment, {"name": "apex-voting", "lag": 1})
 
 
@@ -89,7 +89,7 @@ def _scenario(
     ids = agent_ids(sorted(scores))
     hub, *others = sorted(ids.values())
     return {
-        # The outcome does not depend on the graph, and a star needs the fewest message rounds.
+        # Use a star graph, which needs the fewest message rounds. The outcome does not depend on the graph.
         "topology": {
             "nodes": [hub, *others],
             "edges": [[hub, i] for i in others],

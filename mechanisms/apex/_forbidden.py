@@ -46,8 +46,8 @@ def restrict_items(
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
     permitted = np.zeros((len(places), len(places)), np.int64)
     permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
-    # Find the agents that may be left without a permitted item. Some largest matching of agents to items
-    # leaves such an agent out, so removing the agent does not shrink the matching.
+    # Find the agents that may be left without a permitted item: those whose removal does not shrink the
+    # maximum matching of agents to items.
     losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 Integers = NDArray[np.int64]
 
-# The solver uses float64, so a sum of one weight per row must stay below this limit to be exact.
+# The limit on the total weight of an assignment. Larger integers are not exact in the solver's float64.
 EXACT = 1 << 53
 # The price of an item or partner that the forbidden pairs rule out for an agent. It exceeds the token budget
 # of the longest run.
@@ -35,7 +35,7 @@ class Assignment:
 
 
 def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assignment:
-    """Find the assignment of rows to columns with the largest total weight.
+    """Find the assignment of agents (rows) to items or partners (columns) with the largest total weight.
 
     Args:
         allowed: (n, n) the pairs that may be used, which must contain an assignment; None allows all.
@@ -50,18 +50,18 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     if (high - int(weights.min())) * (n + 1) >= EXACT:
         raise ArithmeticError(f"weights up to {high} in {n} rows; their sums do not fit into 53 bits")
     if allowed is not None:
-        # Give forbidden pairs a weight so low that using one loses more than all other rows can gain.
+        # Give forbidden pairs a weight so low that no optimal assignment uses one.
         weights = np.where(allowed, weights, int(weights.min()) - int(np.ptp(weights, axis=1).sum()) - 1)
     # The solver treats 1e6 as infinite. Scale the weights down by a power of two, which is exact.
     _, found, _ = lap.lapjv(np.ldexp((high - weights).astype(np.float64), -high.bit_length()))
     column = np.asarray(found, np.int64)
     row = np.empty(n, np.int64)
     row[column] = np.arange(n)
-    # moves[a, b] is the weight lost when the row assigned to column a takes column b instead.
+    # moves[a, b] is the weight lost when the agent that holds item a takes item b instead.
     owned = weights[row]
     moves = owned[np.arange(n), np.arange(n)][:, None] - owned
-    # Moving a row between equal columns, such as the copies of one item, costs nothing. Merge such columns
-    # into one node for the shortest-path search.
+    # Merge identical columns, such as the copies of one item, into one node for the shortest-path search.
+    # Moving an agent between them costs nothing.
     differs = np.r_[True, (weights[:, 1:] != weights[:, :-1]).any(axis=0)]
     starts, node = np.flatnonzero(differs), np.cumsum(differs) - 1
     paths = np.minimum.reduceat(moves[:, starts], starts)
@@ -71,8 +71,8 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     if (paths.diagonal() < 0).any():
         raise ArithmeticError("the solver's assignment can be improved; expected an optimal one")
     loss = weights[np.arange(n), column][:, None] + paths[:, column].T
-    # free[i, j] is true if some optimal assignment gives column j to row i. That is the case if moving row i
-    # there, and moving the rows that it displaces, loses no weight.
+    # free[i, j] is true if some optimal assignment gives item j to agent i. That is the case if the move,
+    # including the moves of the agents that it displaces, loses no weight.
     free = moves[column] + paths[:, column].T == 0
     if int(free.sum()) > n:
         column = _first(column, free)
@@ -80,13 +80,13 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
 
 
 def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
-    """Break ties between optimal assignments: return the lexicographically first one that uses only the (row,
-    column) pairs marked in ``free``.
+    """Break ties between optimal assignments of agents (rows) to items (columns). Return the
+    lexicographically first assignment that uses only the pairs marked in ``free``.
 
     All such assignments are optimal. Each row in turn takes the lowest column possible without moving earlier
     rows. The displaced rows move along a chain that ends at the vacated column.
     """
-    # Sets of columns are integers with one bit per column.
+    # Represent each set of items (matrix columns) as an integer with one bit per item.
     options = [int.from_bytes(bits.tobytes(), "little") for bits in np.packbits(free, 1, bitorder="little")]
     place, owner = column.tolist(), np.argsort(column).tolist()
     movable = (1 << len(place)) - 1
@@ -99,8 +99,8 @@ def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
 
 
 def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> list[int]:
-    """Find a cycle of columns along which rows can move, so that the row now in column ``vacated`` gets the
-    lowest column index possible. Return an empty list if that row cannot move lower.
+    """Find a cyclic swap of items (columns) that gives the owner of item ``vacated`` the lowest-numbered item
+    possible. Return the items in the cycle, or an empty list if the owner cannot get a lower one.
 
     The owner of each column moves to the preceding one. Only the columns in ``unseen`` are used.
     """
@@ -120,8 +120,10 @@ def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> l
 
 
 def _permitted_menus(loss: Integers, others: Integers, allowed: NDArray[np.bool_], axis: int) -> Integers:
-    """Return the VCG prices (n, n) paid by rows (axis 1) or by columns (axis 0) when only the ``allowed``
-    pairs can be assigned. All other pairs get an unaffordable price.
+    """Return each agent's VCG price for each item or partner, when only the ``allowed`` pairs can be
+    assigned. All other pairs get an unaffordable price.
+
+    The paying agents are the matrix rows if ``axis`` is 1, and the columns if it is 0.
     """
     without = others - loss
     best = without.max(axis=axis, keepdims=True, where=allowed, initial=-_UNAFFORDABLE)
@@ -129,7 +131,7 @@ def _permitted_menus(loss: Integers, others: Integers, allowed: NDArray[np.bool_
 
 
 def row_menus(loss: Integers, others: Integers) -> Integers:
-    """Return the matrix of VCG prices: entry [i, j] is what the agent in row i would pay for column j. The
+    """Return the matrix of VCG prices: entry [i, j] is what agent i would pay for item or partner j. The
     price does not depend on that agent's own weights.
 
     Args:
@@ -142,8 +144,8 @@ def row_menus(loss: Integers, others: Integers) -> Integers:
 
 
 def column_menus(loss: Integers, others: Integers) -> Integers:
-    """Return the matrix of VCG prices: entry [i, j] is what the agent in column j would pay for the partner
-    in row i. See ``row_menus`` for the arguments.
+    """Return the VCG prices for the second side of a matching: entry [i, j] is what agent j of that side
+    would pay for partner i. See ``row_menus`` for the arguments.
     """
     without = others - loss
     menus: Integers = without.max(axis=0) - without

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.units import Row
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# A charge is a small difference of large numbers, so a zero charge can have this much rounding error.
+# The rounding error tolerated in a voter's charge, which is a small difference of large numbers.
 ROUNDING = 1e-9
 _SQUARE = float(UNIT) * UNIT
 # The lower end of the search for the best bid.
@@ -99,8 +99,10 @@ class SmoothVotingMenu:
         raise NotImplementedError
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return each round's lottery (T, k) and charge (T,) if the agent reports the utilities ``row`` (0 to
-        1) and bids ``bid``.
+        """Return each round's lottery and the agent's charge, if the agent reports the utilities ``row`` and
+        bids ``bid``.
+
+        Utilities range from 0 to 1. The results have the shapes (rounds, outcomes) and (rounds,).
         """
         raise NotImplementedError
 
@@ -153,8 +155,8 @@ class VotingMenu(SmoothVotingMenu):
     """The lotteries a voter could have bought in each round, with the other bids fixed.
 
     Args:
-        totals: (T, k) the sums over all voters, in units of 1 / UNIT^2.
-        own: (T, k) this voter's contribution, in the same units.
+        totals: (rounds, alternatives) the sums over all voters, in units of 1 / UNIT^2.
+        own: (rounds, alternatives) this voter's contribution, in the same units.
     """
 
     def __init__(self, totals: Matrix, own: Matrix, beta: float) -> None:
@@ -168,8 +170,10 @@ class VotingMenu(SmoothVotingMenu):
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return each round's lottery (T, k) and charge (T,) if the voter reports the utilities ``row`` (0 to
-        1) and bids ``bid``.
+        """Return each round's lottery and the voter's charge, if the voter reports the utilities ``row`` and
+        bids ``bid``.
+
+        Utilities range from 0 to 1. The results have the shapes (rounds, alternatives) and (rounds,).
         """
         weight = np.multiply.outer(np.broadcast_to(bid, len(self._others)), row)
         scores = self._others + weight / self._beta

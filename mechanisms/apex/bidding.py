@@ -66,7 +66,7 @@ class Add(Bidder):
     """An additive rule: raise the bid by one step per unspent token (APEX paper, proof of Theorem 5)."""
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``bid + step * (budget - charge)``."""
+        """Return the previous bid plus the step size times the unspent part of one round's budget."""
         return seen.bid + seen.step * (seen.budget - seen.charge)
 
 
@@ -76,7 +76,10 @@ class Multiply(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``bid * exp(step * (1 - charge / budget))``."""
+        """Raise the bid if the latest charge was below the budget per round, and lower the bid if above.
+
+        The next bid is ``bid * exp(step * (1 - charge / budget))``.
+        """
         return seen.bid * _factor(seen, seen.budget)
 
 
@@ -86,18 +89,23 @@ class Remaining(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``bid * exp(step * (1 - charge / target))``. The target is the remaining
-        tokens per round, clipped to between 0.2 and 3 times the budget per round.
+        """Raise the bid if the latest charge was below the remaining tokens per round, and lower the bid if
+        above.
+
+        The next bid is ``bid * exp(step * (1 - charge / target))``. The target is the remaining tokens per
+        round, clipped to between 0.2 and 3 times the budget per round.
         """
         return seen.bid * _factor(seen, min(max(seen.left, 0.2 * seen.budget), 3.0 * seen.budget))
 
 
 class Dual(Bidder):
-    """A rule that takes gradient steps on 1/bid, the price of a token in utility."""
+    """A bidding rule that takes gradient steps on 1/bid, the utility that one token is worth to the agent."""
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``1 / (1 / bid - step * (budget - charge))``, or infinity if the denominator
-        is not positive.
+        """Adjust the reciprocal of the bid so that charges approach the budget per round.
+
+        The next bid is ``1 / (1 / bid - step * (budget - charge))``, or infinity if the denominator is not
+        positive.
         """
         price = 1.0 / seen.bid - seen.step * (seen.budget - seen.charge)
         return 1.0 / price if price > 0.0 else math.inf
@@ -114,8 +122,10 @@ class Root(Bidder):
     fading = (math.inf, 1.0)
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``bid * (target / charge) ** (step / 2)``. The target is the remaining tokens
-        per round, clipped to between 0.5 and 2 times the budget per round.
+        """Scale the bid so that charges approach the remaining tokens per round.
+
+        The next bid is ``bid * (target / charge) ** (step / 2)``. The target is the remaining tokens per
+        round, clipped to between 0.5 and 2 times the budget per round.
         """
         aim = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
         factor = math.pow(aim / max(seen.charge, 1e-9 * aim), 0.5 * seen.step)
@@ -135,8 +145,10 @@ class Pace(Bidder):
     horizon: ClassVar[float] = 20.0
 
     def next(self, seen: BidContext) -> float:
-        """Return the next bid: ``bid * exp(step * (target - charge) / budget)``. The target is ``budget +
-        saved / 20``, clipped to between 0.5 and 2 times the budget per round.
+        """Scale the bid so that the agent gradually spends its saved tokens or makes up for overspending.
+
+        The next bid is ``bid * exp(step * (target - charge) / budget)``. The target is ``budget + saved /
+        20``, clipped to between 0.5 and 2 times the budget per round.
         """
         aim = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
         return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
@@ -270,7 +282,7 @@ class TokenBudget:
         return math.fsum(self.charges)
 
     def bid(self) -> int:
-        """Return the next round's bid, in units of 1 / UNIT tokens.
+        """Return the next round's bid as a fixed-point integer, in which ``UNIT`` stands for one token.
 
         Raises:
             ValueError: if the rule returns NaN.
@@ -293,7 +305,7 @@ class TokenBudget:
                     charge=scale * charge,
                     utility=self.utilities[counting],
                     charges=count,
-                    # Delayed feedback needs smaller steps, or the bids overshoot.
+                    # Shrink the step when charges arrive several rounds late, so that bids do not overshoot.
                     step=step / lag,
                     budget=scale * terms.budget,
                     left=scale * max(0.0, budget - self._known) / (terms.rounds - count),

@@ -17,7 +17,7 @@ from vicinal.mechanisms.apex.assignment import assign, row_menus
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The step between the price scale factors that `distance` tries.
+# The function `distance` tries scaling all item prices down. This is the spacing of the multipliers tried.
 STEP = 0.005
 
 
@@ -35,7 +35,7 @@ def vcg_prices(weights: Matrix) -> Vector:
 
 
 def affordable(utilities: Matrix, prices: Vector, income: float = 1.0) -> Vector:
-    """Return the highest utility (n,) that each agent can afford.
+    """Return, for each agent, the expected utility of the best lottery over items that it can afford.
 
     The best purchase is either one item, or a mixture of two that costs exactly the income.
     """

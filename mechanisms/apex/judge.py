@@ -37,7 +37,8 @@ if TYPE_CHECKING:
     Play = Callable[[Mapping[str, Any], Mapping[str, Any], Mapping[str, Sequence[int]]], "Replay"]
 
 AGREEMENT, BUDGET, REPORTS = "agreement", "budget", "reports"
-# Results may differ from the replay by the rounding of exponentials and of sums over thousands of rounds.
+# The tolerance for comparing the agents' results with the replay. It allows for the rounding of exponentials
+# and of sums over thousands of rounds.
 ROUNDING = 1e-8
 # The relative overspending that is accepted as rounding error.
 OVERSPENT = 1e-9
@@ -46,8 +47,8 @@ TRIES, LEAST = 300, 12
 _CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
 # The tolerance for comparing the lotteries of identical agents. It allows for the regularised solver's error.
 _EQUAL_CHANCES = 1e-6
-# The default limit on an agent's gain from deviating is this factor times sqrt(lag / rounds), which is the
-# order of the mean regret in online learning.
+# The coefficient in the default limit on an agent's gain from deviating. As for regret in online learning,
+# the limit is proportional to sqrt(lag / rounds), where lag is the delay in rounds before a charge is known.
 _GAIN_FACTOR = 2.5
 # The default limit on the gain from deviating is at most _WEAKEST_LIMIT. Runs with fewer than _FEWEST_ROUNDS
 # rounds are mostly warm-up and have no default limit.

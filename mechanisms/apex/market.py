@@ -27,12 +27,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
 
-# Weights are bids times utilities in units of 2^-30, so that their sums are exact in float64.
+# The number of low bits dropped from each product of a bid and a utility, so that sums of these products are
+# exact in float64. The resulting weights are in units of 2^-30.
 SHIFT = 10
 WEIGHT = UNIT * UNIT >> SHIFT
 
-# An agent's preferences: (agent, side, utilities). The side is 0 for rows and 1 for columns. Utilities are in
-# units of 1 / UNIT; in a matching, the last one is for staying unmatched.
+# An agent's preferences: (agent, side, utilities). The side is 1 for the second group of a matching, and 0
+# otherwise. Utilities are fixed-point integers scaled by UNIT; in a matching, the last one is for staying
+# unmatched.
 Wish = tuple[str, int, tuple[int, ...]]
 
 
@@ -89,7 +91,7 @@ class AssignmentMarket:
             self.own[i] = np.array(row)[items] if sides is None else _among(row, columns, sides[1], n)
         for j, (_, _, row) in enumerate(columns):
             self.theirs[:, j] = _among(row, rows, sides[0], n) if sides is not None else 0
-        # agent -> (side, index of its row or column)
+        # Map each agent to its side of the market and its index on that side of the assignment matrix.
         self.seats: Mapping[AgentId, tuple[int, int]] = {
             agent: (side, k)
             for side, one in enumerate((rows, columns))
@@ -112,8 +114,8 @@ class AssignmentMarket:
         self._twins = self.identical() if symmetric else []
 
     def _find_allowed(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
-        """Return a mask (n, n) of the (row, column) pairs that occur in at least one complete assignment
-        without forbidden pairs.
+        """Return a Boolean matrix that says which items or partners each agent can get in some complete
+        assignment without forbidden pairs.
         """
         permitted = np.ones((self.size, self.size), np.int64)
         for agent, index in forbidden:
@@ -135,7 +137,8 @@ class AssignmentMarket:
         return [group for group in groups.values() if len(group) > 1]
 
     def pools(self, bids: Sequence[int]) -> Integers | None:
-        """Label rows and columns (2, n) so that identical agents with equal bids have the same label.
+        """Group identical agents with equal bids into pools. Return an array with a pool label for each
+        position on each of the market's two sides.
 
         Permuting such a pool maps an optimal assignment to another one, so the uniform lottery over these
         permutations is a VCG outcome too. Returns None if no agents are identical.
@@ -151,7 +154,9 @@ class AssignmentMarket:
         return labels
 
     def award(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
-        """Return an agent's probability (n,) of each item slot or partner in one round, and its charge."""
+        """Return an agent's probability of getting each item or partner in one round, and its charge. Each
+        copy of an item has its own entry.
+        """
         prices = self.prices(settled, agent)
         if settled.pools is None:
             place, certain = self.place(settled, agent), np.zeros(self.size)
@@ -188,7 +193,9 @@ class AssignmentMarket:
         return int(self._outcomes[self.seats[agent][0]][place])
 
     def by_place(self, agent: AgentId, wish: Row) -> Integers:
-        """Arrange an agent's utilities for items or partners as its row or column (n,) of the matrix."""
+        """Reorder an agent's utilities for items or partners to match the indices of the assignment
+        matrix.
+        """
         found: Integers = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
         return found
 
@@ -197,8 +204,9 @@ class AssignmentMarket:
         return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
     def weights(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
-        """Return two matrices (n, n) of bid-weighted utilities: those of the row agents and those of the
-        column agents. ``bids`` is ordered by agent id.
+        """Return a square matrix of bid-weighted utilities for each of the market's two sides.
+
+        The matrix of the row agents comes first. ``bids`` is ordered by agent id.
         """
         found = np.zeros((2, self.size), np.int64)
         for (side, k), bid in zip(self._bidding, bids, strict=True):
@@ -206,18 +214,18 @@ class AssignmentMarket:
         return found[0][:, None] * self.own >> SHIFT, found[1] * self.theirs >> SHIFT
 
     def utilities(self, agent: AgentId) -> Integers:
-        """Return an agent's utility (n,) for each item slot or partner in the assignment matrix."""
+        """Return an agent's utility for each partner or copy of an item in the assignment matrix."""
         side, k = self.seats[agent]
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
 
     def place(self, settled: AssignmentRound, agent: AgentId) -> int:
-        """Return the index of the column or row assigned to an agent."""
+        """Return the matrix index of the item or partner assigned to an agent."""
         side, k = self.seats[agent]
         return int((settled.column if side == 0 else settled.row)[k])
 
     def prices(self, settled: AssignmentRound, agent: AgentId) -> Integers:
-        """Return the price (n,) that an agent would pay for each item slot or partner in one round."""
+        """Return the price that an agent would pay for each partner or copy of an item in one round."""
         side, k = self.seats[agent]
         found: Integers = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
         return found

@@ -109,8 +109,10 @@ class ApexMechanism(Mechanism):
         return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _HIGHEST_BID))
 
     def check(self, spec: Scenario) -> None:
-        """Reject a budget, cap or beta above 1e6 if the scenario has ``defaults = 1``. That setting does not
-        rescale tokens, so such amounts would overflow the fixed-point integers.
+        """Reject token amounts that would overflow the fixed-point integers.
+
+        Only scenarios with ``defaults = 1`` are affected, because they do not rescale tokens. Their budget,
+        cap and beta must not exceed 1e6.
         """
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := getattr(spec.mechanism, key) or 0.0) > 1e6:
@@ -193,8 +195,8 @@ class Voting(ApexMechanism):
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
-            # Do not tighten the limit on `cap` for a budget below 1. A cap that fits when counted in tokens
-            # stays valid, and the agents lower it if its rescaled value would overflow.
+            # Treat a budget below 1 as 1 when testing the maximum bid (`cap`) for overflow. If dividing by
+            # such a budget makes the maximum bid too large, the agents lower that maximum themselves.
             most = max(most, most * spec.mechanism.budget)
         if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Indices, Matrix, Vector
 
 _HALVINGS = 60
-# Choices whose net utilities differ by less than this are tied.
+# Two choices count as tied if their utilities to the agent, net of cost, differ by less than this.
 _EQUAL = 1e-12
 
 
@@ -20,15 +20,16 @@ class AssignmentMenu:
     """The items or partners an agent could have bought in each round, with the other bids fixed.
 
     Args:
-        prices: (T, n) the price of each choice in each round, in tokens.
+        prices: (rounds, choices) the price of each choice in each round, in tokens.
     """
 
     def __init__(self, prices: Matrix) -> None:
         self._prices = prices
 
     def choosing(self, row: Vector, price: float, *, dear: bool = False) -> tuple[Indices, float]:
-        """Return the agent's best item or partner in each round (T,), and their total cost in tokens. The
-        best choice maximises its utility in ``row`` minus ``price`` times its cost.
+        """Return the agent's best item or partner in each round, and their total cost in tokens.
+
+        The best choice maximises its utility in ``row`` minus ``price`` times its cost.
 
         Args:
             dear: whether to break ties towards the most expensive choice instead of the cheapest.
@@ -40,8 +41,8 @@ class AssignmentMenu:
         return places, float(self._prices[np.arange(len(places)), places].sum())
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """Return the lowest utility per token (shadow price) at which the agent's best choices over all
-        rounds cost no more than ``budget``.
+        """Return the shadow price of the agent's budget: the lowest value that the agent can put on a token
+        without its best choices costing more than ``budget`` in total.
         """
         low, high = 0.0, 1.0
         if self.choosing(row, low)[1] <= budget:
@@ -54,7 +55,8 @@ class AssignmentMenu:
         return high
 
     def worth(self, row: Vector, factor: float, true: Vector, budget: float) -> float:
-        """Return the agent's true utility per round if it spends its budget as if its utilities were ``row``.
+        """Return the agent's true utility per round from spending its budget according to the utilities
+        ``row``, which may be false.
 
         Args:
             factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.
@@ -71,8 +73,10 @@ class AssignmentMenu:
         return float(true[places].sum()) / rounds
 
     def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
-        """Bound the agent's gain per round from deviating, by weak duality. A mixture of two bids attains the
-        bound if neither exceeds ``cap``.
+        """Return bounds on the utility per round that the agent could have gained by deviating.
+
+        The upper bound follows from weak duality. A mixture of two bids attains it if neither exceeds
+        ``cap``.
         """
         rounds = len(self._prices)
         if not row.any():

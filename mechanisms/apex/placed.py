@@ -93,7 +93,7 @@ class AssignmentReplay:
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """Return an agent's utility (n,) for each item slot or partner, from 0 to 1."""
+        """Return an agent's utility for each partner or copy of an item, scaled to lie between 0 and 1."""
         return self.market.utilities(agent) / UNIT
 
     def lottery(self, agent: str) -> Vector:
@@ -185,8 +185,9 @@ class AssignmentReplay:
         return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
     def chances(self, begin: int) -> Matrix:
-        """Return the mean assignment matrix (n, n) from round ``begin`` on. The rows that only pad the matrix
-        to a square share each column's unassigned probability equally.
+        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
+
+        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
         """
         n = self.market.size
         found = np.zeros((n, n))
@@ -265,8 +266,9 @@ class RegularisedReplay(AssignmentReplay):
         return best / len(self._kept)
 
     def chances(self, begin: int) -> Matrix:
-        """Return the mean assignment matrix (n, n) from round ``begin`` on. The rows that only pad the matrix
-        to a square share each column's unassigned probability equally.
+        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
+
+        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
         """
         n, count = self.market.size, len(self.agents)
         found = np.zeros((n, n))

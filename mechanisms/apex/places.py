@@ -28,10 +28,10 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The step size of the bid update decays: after t charges it is eta / (1 + t/HALF)^POWER.
+# The decay of the bid update: after t charges, the initial step size is divided by (1 + t/HALF)^POWER.
 HALF, POWER = 30.0, 0.7
-# The most prices that an agent stores to bound its gain from deviating. If a run has more, the agent stores
-# the prices of a sample of the rounds.
+# The maximum number of prices that an agent stores to bound its gain from deviating. If a run has more, the
+# agent stores the prices of a sample of the rounds.
 KEPT = 2_000_000
 
 
@@ -56,9 +56,7 @@ def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
 
 
 def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
-    """Serialise the parameters that all agents must share. The text starts the hash that agents compare to
-    detect disagreement.
-    """
+    """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement."""
     shared = [rescale(rules), own.get("sides", own.get("capacities")), *own.get("forbidden", {}).items()]
     return json.dumps(shared, sort_keys=True)
 
@@ -146,8 +144,8 @@ class AssignmentDecision:
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
         spent = math.fsum(purse.charges[t] for t in self._kept)
-        # The bound may cover only a sample of the rounds. Use the budget of those rounds, or what the agent
-        # spent in them if that is more.
+        # The bound on the gain from deviating may cover only a sample of the rounds. Use the budget of those
+        # rounds, or what the agent spent in them if that is more.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(

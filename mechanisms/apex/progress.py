@@ -24,9 +24,10 @@ if TYPE_CHECKING:
 
 # A floor that keeps the logarithm finite for probabilities that underflowed to 0.
 SMALLEST = 1e-300
-# The most rounds that are replayed for a plot. They take a few seconds for 100 agents.
+# The maximum number of rounds replayed for a plot. Replaying them takes a few seconds for 100 agents.
 MOST = 2000
-# The most rounds replayed for a plot with a regulariser. Each then needs a solve for every agent and bid.
+# The maximum number of rounds replayed to plot a run that uses a regulariser. Such rounds are slow, because
+# each solves an assignment problem for every agent and bid.
 MOST_SMOOTH = 60
 
 

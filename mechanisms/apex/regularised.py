@@ -35,7 +35,7 @@ class RegularisedRound:
     charges: Mapping[str, float]
 
     def lottery(self, market: AssignmentMarket, agent: str) -> Vector:
-        """Return an agent's row or column (n,) of the probability matrix."""
+        """Return an agent's probability of getting each partner or copy of an item in this round."""
         side, k = market.seats[agent]
         found: Vector = self.chances[k] if side == 0 else self.chances[:, k]
         return found
@@ -119,8 +119,8 @@ class RegularisedMenu(SmoothVotingMenu):
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return each round's lottery (T, n) and charge (T,) if the agent reports the utilities ``row`` and
-        bids ``bid``.
+        """Return the agent's lottery and charge in each round, if it reports the utilities ``row`` and bids
+        ``bid``. The first axis of both arrays is the round.
         """
         side, k = self._place
         weights = self._others.copy()

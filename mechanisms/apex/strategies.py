@@ -15,17 +15,18 @@ class ApexStrategy(Strategy):
     """Base class for APEX deviations. Methods that are not overridden behave honestly."""
 
     def report(self, row: Row) -> Row:
-        """Return the utilities to report, given the true ones. Both range from 0 to UNIT."""
+        """Return the utilities to report, given the true ones. Utilities are integers from 0 to ``UNIT``."""
         return row
 
     def price(self, bid: float, round_: int) -> float:
-        """Return the bid to submit, given the bid that the rule prescribes."""
+        """Return the bid to submit, given the bid that an honest agent would make."""
         return bid
 
 
 class Sharpen(ApexStrategy):
-    """Report utilities raised to the power ``size`` (> 0; honest at 1). Larger sizes emphasise the favourite,
-    and smaller ones flatten the preferences.
+    """Report the agent's utilities raised to the power ``size``.
+    The size must be positive, and size 1 is honest. Larger sizes emphasise the favourite, and smaller ones
+    flatten the preferences.
     """
 
     honest = 1.0
@@ -40,7 +41,9 @@ class Sharpen(ApexStrategy):
 
 
 class Overbid(ApexStrategy):
-    """Multiply the prescribed bid by ``size`` (> 0; honest at 1). Above 1 the tokens run out early."""
+    """Multiply the honest bid by ``size``.
+    The size must be positive, and size 1 is honest. With a larger size the tokens run out early.
+    """
 
     honest = 1.0
     sizes = (0.25, 0.5, 0.8, 1.0, 1.25, 2.0, 4.0)
@@ -54,7 +57,9 @@ class Overbid(ApexStrategy):
 
 
 class Reverse(ApexStrategy):
-    """Mix the true preferences with their opposite, which has weight ``size`` (0 to 1; honest at 0)."""
+    """Report a mixture of the true preferences and their opposite, which has the weight ``size``.
+    The size ranges from 0 to 1, and size 0 is honest.
+    """
 
     honest = 0.0
     sizes: ClassVar[tuple[float, ...]] = (0.0, 0.1, 0.25, 0.5, 1.0)
@@ -65,7 +70,7 @@ class Reverse(ApexStrategy):
         super().__init__(size, seed)
 
     def report(self, row: Row) -> Row:
-        """Replace each utility u by (1 - size) u + size (1 - u)."""
+        """Move each utility u towards its opposite, 1 - u, by the fraction ``size``."""
         return tuple(round((1.0 - self.size) * u + self.size * (UNIT - u)) for u in row)
 
 

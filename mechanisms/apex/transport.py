@@ -16,15 +16,17 @@ if TYPE_CHECKING:
     Batch = NDArray[np.float64]
 
 KINDS = ("entropy", "log", "inv")
-# The largest error allowed in a row or column sum.
+# The probabilities of each agent, and those of each item, must sum to 1 within this tolerance.
 ACCURATE = 1e-9
 _GOAL, _ROUGH, _STEPS, _HALVINGS = 1e-12, 1e-2, 200, 60
-# Continuation: start with a large regulariser and divide it by this factor at each stage.
+# The solver starts with a large weight on the regulariser, and repeatedly divides the weight by this number
+# until it reaches the requested value.
 _STAGE = 2.0
 
 
 def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
-    """Return the solutions (B, n, n) and optimal values (B,) for a batch of weights (B, n, n).
+    """Solve a batch of regularised assignment problems, and return each one's probability matrix and optimal
+    value. ``weights`` has the shape (problems, agents, items).
 
     Args:
         kind: f is -beta x log x (``entropy``), beta log x (``log``) or -beta/x (``inv``).
@@ -51,8 +53,9 @@ def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
 
 
 def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
-    """Return starting values for the dual variables of the row sums. With the entropy regulariser they are
-    optimal for ``b``, the dual variables of the column sums.
+    """Return a starting value for each agent's dual variable, which makes its probabilities sum to 1.
+
+    With the entropy regulariser the values are optimal for ``b``, the items' dual variables.
     """
     net = weights - b[:, None, :]
     top = net.max(axis=2)
@@ -64,8 +67,10 @@ def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
 
 
 def _at(weights: Batch, a: Batch, b: Batch, kind: str, beta: float) -> tuple[Batch, Batch, Batch]:
-    """Evaluate the dual problem at row prices ``a`` and column prices ``b``. Return the probability matrix,
-    its derivative with respect to the weights, and the dual value (infinite for infeasible prices).
+    """Evaluate the dual of the assignment problem at the agents' prices ``a`` and the items' prices ``b``.
+
+    Return the probability matrix, its derivative with respect to the weights, and the dual value (infinite
+    for infeasible prices).
     """
     net = weights - a[:, :, None] - b[:, None, :]
     sums = a.sum(axis=1) + b.sum(axis=1)
@@ -95,7 +100,7 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
         last = off
         bend = slope.sum(axis=2)
         scaled = slope / bend[:, :, None]
-        # Fix the price of the last column, since only price differences matter.
+        # Hold the last item's price fixed, since only price differences matter.
         schur = -np.einsum("bij,bik->bjk", slope, scaled)
         diagonal = np.arange(schur.shape[1])
         # When all probabilities are near 0 or 1, the Newton system is almost singular: groups of prices can
@@ -109,7 +114,8 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
         part = np.ones(len(value))
         for _ in range(_HALVINGS):
             moved = b + part[:, None] * db
-            # With entropy the row prices follow exactly from the column prices, which allows longer steps.
+            # With the entropy regulariser, compute the agents' dual variables exactly from the item prices.
+            # This allows longer Newton steps.
             rowwise = _rows(weights, moved, kind, beta) if kind == "entropy" else a + part[:, None] * da
             tried = _at(weights, rowwise, moved, kind, beta)
             poor = ~(tried[2] <= value - 1e-4 * part * gain + 1e-13 * (1.0 + np.abs(value)))
@@ -130,8 +136,8 @@ def decompose(chances: Any, number: float) -> list[int]:
     left, reached, n = np.array(chances, float), 0.0, len(chances)
     column = np.arange(n)
     for _ in range(n * n):
-        # Subtract the assignment with the largest product of remaining probabilities. Maximising its smallest
-        # probability would be better, but the product suffices.
+        # Split off the assignment with the largest product of remaining probabilities. This is an adequate
+        # substitute for the ideal choice, the assignment whose smallest probability is largest.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = assign(weights - weights.min()).column
         part = float(left[np.arange(n), column].min())

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 # The fixed-point scale: this integer stands for one token, and for the utility of an agent's favourite
 # outcome. A bid times a utility is therefore in units of 1 / UNIT^2.
 UNIT = 1 << 20
-# Sums are sent as signed 64-bit integers.
+# The largest sum of bid-weighted utilities that fits in a message, as a signed 64-bit integer.
 LARGEST = 2**63 - 1
 
 Row = tuple[int, ...]

@@ -89,7 +89,7 @@ class VotingReplay:
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """Return an agent's utility for each alternative, from 0 to 1."""
+        """Return an agent's utility for each alternative, scaled to lie between 0 and 1."""
         found: Vector = self._rows[self.agents.index(agent)] / UNIT
         return found
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The step size of the bid update decays: after t charges it is eta / (1 + t/HALF)^POWER.
+# The decay of the bid update: after t charges, the initial step size is divided by (1 + t/HALF)^POWER.
 HALF, POWER = 50.0, 0.5
 # In groups of up to WAITING voters, each round waits for the previous round's sum of bids. Larger groups have
 # deeper spanning trees and slower hops, so they keep LAG rounds in progress at once.
@@ -47,7 +47,8 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float
     beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
     if agents * cap * UNIT * UNIT > LARGEST:
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
-    # Start at a bid that costs about one round's budget: a charge is close to bid^2 Var(u) / (2 beta).
+    # Start at a bid that costs about one round's budget. A charge is roughly bid^2 times the variance of the
+    # voter's utility, divided by twice the entropy weight beta.
     start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
     lag = rules.get("lag") or (1 if agents <= WAITING else LAG)
     return BiddingRules(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
@@ -66,7 +67,7 @@ class Voter:
         self._parts: list[Row] = []
 
     def put(self) -> Row:
-        """Return the reported utilities times the next bid."""
+        """Return this voter's contribution to the next round: its reported utilities times its bid."""
         bid = self.purse.bid()
         part = tuple(bid * u for u in self._row)
         self._parts.append(part)

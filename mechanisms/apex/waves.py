@@ -25,11 +25,12 @@ if TYPE_CHECKING:
 # The number of message exchanges between snapshots of the state, from which a restarted agent resumes.
 SNAPSHOT = 64
 
-# A report of inconsistent sums: (round, kind, first agent, second agent). The smallest tuple is kept.
-# FALSE: the second agent saw the first send a sum that differs from the first's own copy.
-# ALTERED: the first forwarded a sum that differs from the one the second claims to have sent it. One of them
-# altered it.
-# APART: the two neighbours hold different sums.
+# A report that agents disagree about a sum of bids: (round, kind, first agent, second agent). Of several
+# reports, the smallest tuple is kept. The kinds are:
+# FALSE: the first agent sent the second a sum that differs from the sender's own copy.
+# ALTERED: the first agent forwarded a sum other than the one that the second claims to have sent. One of the
+# two altered the sum.
+# APART: the two agents are neighbours and hold different sums.
 Alarm = tuple[int, int, str, str]
 FALSE, ALTERED, APART = 0, 1, 2
 # A partial or total sum. It holds integers, or other values that hash identically on every machine.
@@ -107,7 +108,9 @@ class WaveParticipant(Protocol):
         """Combine this agent's contribution and those of its children, given in that order."""
 
     def whole(self, part: Sum) -> Sum:
-        """Convert the root's aggregate to the total that is sent down. It must not depend on the graph."""
+        """Convert the values collected at the tree's root to the total that all agents receive. The total
+        must not depend on the shape of the tree.
+        """
 
     def part_fits(self, part: Any, agents: int) -> bool:
         """Validate the type, length and range of an aggregate from a subtree of ``agents`` agents."""
@@ -209,8 +212,8 @@ def waves(
             newest = schedule.settled(step)
             if theirs != mark and j not in parted:
                 parted.add(j)
-                # The neighbour's hash of all totals differs from this agent's. If the neighbour is the
-                # parent, which supplied this agent's totals, then it holds other totals than it sent.
+                # This neighbour's hash of the bid totals differs from ours. Our totals came from our parent
+                # in the tree, so a mismatch with the parent means that the parent sent false totals.
                 if j == tree.parent:
                     alarm = _first(alarm, (newest, FALSE, j, me))
                 else:

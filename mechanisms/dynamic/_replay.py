@@ -1,4 +1,4 @@
-"""Replay a game from the players' private types and random seeds, and compare their results with it."""
+"""Check the agents' results against a replay of the game from their private types and random seeds."""
 
 from __future__ import annotations
 

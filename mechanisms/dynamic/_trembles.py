@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.arrays import Array
 
-# The tremble weights to try, one tuple per pass of the search. One type gets the weight 1, and a ratio says
-# how likely every other type is to take an unexpected action by comparison.
+# Candidate explanations of an unexpected action, one tuple per pass of the equilibrium search. Each number
+# says how likely the player's other types are to take that action, relative to one suspected type.
 _RATIOS = ((), (0.0,), (0.0, 0.1, 0.3, 0.6))
 _FINE = (np.arange(1, 128) / 128.0) ** 2
 
@@ -34,8 +34,10 @@ def add_trembles(gamma: Array, weights: Array) -> Array:
 
 
 def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
-    """Yield batches of candidate weights, from coarse to fine. A weight is how likely a type is to take an
-    unexpected action. Each batch has one array (types, candidates) per player.
+    """Yield candidate weights for the equilibrium search. A weight says how likely a player's type is to take
+    an unexpected action, and so determines what the other players infer from that action.
+
+    The batches go from coarse to fine. Each has one array (types, candidates) per player.
     """
     for ratios in _RATIOS:
         options = [
@@ -54,8 +56,10 @@ def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
 
 
 class TremblingStage(StageGame):
-    """One stage of a game in which unplayed actions get tiny probabilities (trembles). Each player's tremble
-    weights are appended to the list of beliefs, so that the solver batches both alike.
+    """One stage of a game in which unplayed actions get tiny probabilities (trembles), so that Bayes' rule
+    applies after every action.
+
+    Each player's tremble weights are appended to the list of beliefs, so that the solver batches both alike.
     """
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:

@@ -70,7 +70,8 @@ class DynamicGameResult:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """An agent's state before a stage. ``astuple`` converts it to a snapshot.
+    """The state that an agent saves before each stage of the game, so that it can resume after a restart.
+    ``astuple`` converts the state to a snapshot.
 
     Fields not listed here are as in ``DynamicGameResult``.
 
@@ -225,7 +226,7 @@ def _measured(state: _State, mine: int | None) -> dict[str, float]:
 
 
 def _fingerprint(book: PolicyBook, pi: Beliefs) -> str:
-    """Return a hash of the policy tables and the exact public beliefs."""
+    """Return a hash of the equilibrium strategies and public beliefs, to check that agents agree."""
     return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
 
 

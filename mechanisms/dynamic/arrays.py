@@ -30,10 +30,11 @@ def product(factors: Iterable[Array]) -> Array:
 
 
 def solve(matrix: Array, right: Array) -> Array:
-    """Solve M small linear systems by elimination with pivoting. Singular systems give non-finite results.
+    """Solve a batch of small linear systems by elimination with pivoting. Singular systems give non-finite
+    results.
 
     Args:
-        matrix: (m, m, M). right: (m, M).
+        matrix: (equations, unknowns, batch). right: (equations, batch).
     """
     a, b = matrix.copy(), right.copy()
     m, every = len(b), np.arange(b.shape[1])

@@ -1,7 +1,4 @@
-"""Bayesian updates of the public beliefs from observed actions (Sinha's thesis, equation 6.7).
-
-In array shapes, K is the number of types, A the number of actions and M the batch size.
-"""
+"""Bayesian updates of the public beliefs from observed actions (Sinha's thesis, equation 6.7)."""
 
 from __future__ import annotations
 
@@ -14,12 +11,12 @@ from vicinal.mechanisms.dynamic.arrays import Array, total
 if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.rules import TypedGame
 
-# An action with at most this probability counts as off the equilibrium path.
+# An action with at most this probability is treated as impossible, so Bayes' rule is not applied to it.
 IMPOSSIBLE = 1e-14
 KEEP, INTUITIVE = "keep", "intuitive2"
 _SOLVED = "solved"
-# An action probability up to this size does not count as play. It only determines the belief that follows an
-# unexpected action; see ``_trembles``.
+# The tiny probability given to actions that are never played, so that Bayes' rule still defines a belief
+# after them (see ``_trembles``). An action with at most this probability counts as unplayed.
 _TREMBLE = 1e-100
 
 
@@ -28,8 +25,8 @@ def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
     probability of each action, shaped (actions, batch).
 
     Args:
-        pi: (K, M) the belief about the agent's type.
-        gamma: (K, A, M) its prescription: the action probabilities of each type.
+        pi: (types, batch) the belief about the agent's type.
+        gamma: (types, actions, batch) its prescription: the action probabilities of each type.
     """
     joint = pi[:, None] * gamma
     return joint, total(joint)
@@ -39,7 +36,7 @@ def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
     """Return the belief about an agent's type after each possible action, shaped (actions, types, batch).
 
     Args:
-        pi: (K, M) the prior.
+        pi: (types, batch) the prior.
         joint, action: the results of ``likely``.
         unexpected: the update after an action of probability 0. ``keep`` keeps the prior. ``intuitive2``, for
             two types and actions, attributes action k to type k unless the type is already known.
@@ -80,7 +77,9 @@ def after(
     unexpected: str,
 ) -> tuple[Array, ...]:
     """Return the updated distribution of each player's type after the players take the actions in
-    ``profile``. This is the belief update F of Sinha's thesis.
+    ``profile``.
+
+    Sinha's thesis calls this belief update F.
     """
     found = []
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):

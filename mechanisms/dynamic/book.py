@@ -59,8 +59,9 @@ class SolverSettings:
         return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
 
     def scale(self, game: TypedGame) -> float:
-        """Return the scale for the solver's tolerances: the game's largest absolute reward. It is raised to
-        at least 1 unless ``relative`` is set.
+        """Return the reward size that the solver's tolerances are relative to.
+
+        This is the game's largest absolute reward, raised to at least 1 unless ``relative`` is set.
         """
         return game.scale if self.relative else max(1.0, game.scale)
 
@@ -106,7 +107,7 @@ class PolicyBook:
 
     @property
     def grid(self) -> BeliefGrid:
-        """The grid of beliefs on which the tables are defined."""
+        """The grid of public beliefs at which strategies and payoffs are tabulated."""
         return grid(self.game.types, self.terms.grid, self.more)
 
     def ahead(self, stage: int) -> Array | None:
@@ -211,7 +212,7 @@ def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Ar
     return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 
-# The most entries in the cache of equilibrium strategies by belief. All agents in a process share the cache,
-# because they visit the same beliefs.
+# The maximum number of beliefs whose equilibrium strategies are cached. All agents in a process share the
+# cache, because they visit the same beliefs.
 MOST_KEPT = 20_000
 _PLAYED: dict[tuple[str, int, Beliefs], tuple[Array, float]] = {}

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.outlook import StageGame
     from vicinal.mechanisms.dynamic.patterns import Index, Patterns, Tried
 
-# The probabilities in a mixed strategy stay this far from 0 and 1. A rarer action would still reveal the
-# player's type, and could pass the test of the regret even if no equilibrium exists.
+# The minimum distance of a mixed strategy's probabilities from 0 and 1. Without this margin, the search could
+# accept a false equilibrium that relies on an extremely rare action to reveal a player's type.
 EDGE = 1e-9
 # If only one mixing probability is unknown, these trial values bracket the points at which the player is
 # indifferent between its two actions.
@@ -37,24 +37,25 @@ STEPS, STARTS = 24, (4, 3, 2, 1)
 PATIENCE, CLOSE = 4, 1e-13
 # The finite-difference step for derivatives.
 SHIFT = 1e-7
-# The most runs of Newton's method in one search, summed over all beliefs. It keeps a search to seconds.
+# The maximum number of runs of Newton's method in one equilibrium search, over all beliefs. The limit keeps
+# the search time to seconds.
 EFFORT = 12_000
-# The most action probabilities in one batch of candidate strategies. It bounds the memory use.
+# The maximum number of action probabilities in one batch of candidate strategies, to limit memory use.
 AT_ONCE = 400_000
-# Beliefs without an equilibrium are retried with other updates after unexpected actions. _COMBINATIONS limits
-# the updates tried in one batch, and _RETRIED is the number of beliefs retried together.
+# Where no equilibrium is found, the search is repeated with other assumptions about what players infer from
+# an unexpected action. One batch tries at most _COMBINATIONS such assumptions, at _RETRIED public beliefs.
 _COMBINATIONS, _RETRIED = 200, 12
 
 
 @dataclass(slots=True, eq=False)
 class StageEquilibria:
-    """The strategies closest to an equilibrium of one stage that were found at each of M public beliefs.
+    """The result of searching for one stage's equilibrium: the best strategies found at each public belief.
 
     Attributes:
-        flat: (L, M) the action probabilities of all types, flattened.
-        residual: (M,) the largest regret of any type for an action that it plays.
-        free: (M,) the number of free probabilities in the support pattern.
-        which: (M,) the pattern's index among those with that number.
+        flat: (probabilities, beliefs) the action probabilities of all types, flattened.
+        residual: (beliefs,) the largest regret of any type for an action that it plays.
+        free: (beliefs,) the number of free probabilities in the support pattern.
+        which: (beliefs,) the pattern's index among those with that number.
     """
 
     flat: Array
@@ -90,8 +91,8 @@ class Slots:
         return [rules[g] for g in self.groups]
 
     def judged(self, pi: Sequence[Array], flat: Array) -> Array:
-        """Return, at each belief, the most that any player's type gains by switching from an action that it
-        plays under ``flat`` to its best action.
+        """Return the regret of the strategies ``flat`` at each belief: the largest gain that any type of any
+        player can get by switching to another action.
         """
         gamma = self.split(flat)
         worth = self.outlook.worth(pi, gamma, self.first)
@@ -104,11 +105,13 @@ def equilibrium(
     slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None = None
 ) -> StageEquilibria:
     """Return an equilibrium of one stage at each belief, or the strategies with the least regret if none is
-    found. The order of supports in the module ``patterns`` decides between several equilibria.
+    found.
+
+    Of several equilibria, the first in the search order of the module ``patterns`` is chosen.
 
     Args:
         slots: the layout of the prescriptions.
-        pi: the belief (K, M) about each agent.
+        pi: the belief (types, batch) about each agent.
         tolerance: the largest regret allowed, in multiples of ``StageGame.unit``.
         last: the previous sweep's result. Its pattern is tried first among those with equally many free
             probabilities.
@@ -153,8 +156,10 @@ def _search_trembles(
 def _search(
     slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None
 ) -> StageEquilibria:
-    """Search for an equilibrium at each belief by trying supports (the actions that each type plays), pure
-    strategies first. The rule for updating beliefs is fixed, and ``tolerance`` is an absolute regret.
+    """Search for an equilibrium of one stage at each belief, under a fixed rule for updating beliefs.
+
+    The search tries supports (the actions that each type plays), pure strategies first. ``tolerance`` is an
+    absolute regret.
     """
     many = pi[0].shape[1]
     classes = supports.patterns(slots.tried)
@@ -267,8 +272,10 @@ def _keep(
 
 
 def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """Return the payoff differences (unknowns, candidates) that must be 0 in a mixed equilibrium. Each
-    unknown in ``free`` shifts probability between two actions, whose payoffs are compared.
+    """Return the payoff differences between the actions that each type mixes. All are 0 in an equilibrium.
+
+    The result has the shape (unknowns, candidates). Each unknown in ``free`` shifts probability between two
+    actions, whose payoffs are compared.
     """
     worth = np.concatenate(
         [
@@ -285,8 +292,9 @@ def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free:
 def _roots(
     slots: Slots, pi: Sequence[Array], each: Patterns, left: Index, rows: Index, which: Index
 ) -> tuple[Index, Index, Array]:
-    """For candidates in which just one type mixes two actions, find the probabilities that make it
-    indifferent between them. The method is regula falsi (Illinois).
+    """Find the mixing probability at which a player's type is indifferent between two actions.
+
+    This handles candidate strategies in which only one type mixes. The method is regula falsi (Illinois).
     """
     nodes = NODES.size
     wide, kinds = np.repeat(rows, nodes), np.repeat(which, nodes)

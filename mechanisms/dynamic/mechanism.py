@@ -28,11 +28,11 @@ if TYPE_CHECKING:
 
 # How often, by default, the solver of a finite game may add reachable beliefs to its grid and solve again.
 REFINED = 10
-# The most combinations of supports (the actions that each type plays) that a game may have. The limit bounds
-# the solver's memory and time.
+# The maximum number of ways to choose which actions each type plays. The solver enumerates these choices, so
+# the limit bounds its memory and time.
 MOST_PATTERNS = 100_000
-# The limit on the number of pure strategy profiles times the number of beliefs on the grid. It keeps the time
-# to solve one stage to seconds.
+# The maximum size of a game, measured as the number of pure strategy profiles times the number of beliefs on
+# the grid. Within this limit, solving one stage takes seconds.
 MOST_TRIED = 1_000_000
 
 
@@ -49,8 +49,8 @@ class DynamicGame(Mechanism):
     section: ClassVar[type[Section]] = DynamicMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
-    # Drop an agent only if it announces that it leaves. A silent agent may return, and playing a second game
-    # with the same commitment would reveal the first action.
+    # Remove an agent from the game only if it announces its departure. A silent agent may return, and
+    # restarting the game would then reuse a commitment and reveal a player's first action.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"

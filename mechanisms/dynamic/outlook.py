@@ -47,8 +47,8 @@ class StageGame:
         array (types, actions, batch) for each player in ``whom``.
 
         Args:
-            pi: the belief (K, M) about each agent.
-            gamma: each agent's prescription (K, A, M).
+            pi: the belief (types, batch) about each agent.
+            gamma: each agent's prescription (types, actions, batch).
         """
         game = self.game
         chances = [likely(p, g) for p, g in zip(pi, gamma, strict=True)]

@@ -28,12 +28,12 @@ Tried = tuple[tuple[int, ...], ...]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Patterns:
-    """The P support patterns (choices of the actions that each type plays) that leave m mixing probabilities
-    unknown, in search order. Each pattern has L action probabilities in total.
+    """All support patterns with the same number of unknown mixing probabilities, in search order. A support
+    pattern says which actions each type of each player may play.
 
     Attributes:
-        base: (P, L) the probabilities when all free variables are 0.
-        up, down: (P, m) the index of the probability that each variable increases, and decreases.
+        base: (patterns, probabilities) the probabilities when all free variables are 0.
+        up, down: (patterns, unknowns) the index of the probability that each unknown raises, and lowers.
     """
 
     base: Array
@@ -44,8 +44,11 @@ class Patterns:
         return len(self.base)
 
     def filled(self, which: Index, free: Array) -> Array:
-        """Return all action probabilities for a batch of candidates, one column each. ``which`` selects each
-        candidate's support pattern, and ``free`` (unknowns, batch) gives its mixing probabilities.
+        """Build the complete action probabilities of a batch of candidate strategies, one column per
+        candidate.
+
+        ``which`` selects each candidate's support pattern, and ``free`` (unknowns, batch) gives its mixing
+        probabilities.
         """
         flat = np.ascontiguousarray(self.base[which].T)
         every = np.arange(len(which))

@@ -1,4 +1,4 @@
-"""Compute the realised payoffs of a game. This needs all types, so no agent can do it."""
+"""Compute the realised payoffs of a game from all players' private types, which no single agent knows."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ def types(typed: TypedGame, own: Mapping[str, Any], actions: Sequence[Profile]) 
 
 
 def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
-    """Return each agent's discounted reward. For an endless game it is normalised by 1 - delta."""
+    """Return each agent's discounted reward. In an infinite-horizon game, the reward is multiplied by one
+    minus the discount factor to give an average per stage.
+    """
     typed, players = setting(game)
     actions = [tuple(map(int, profile)) for profile in zip(*(amounts[i] for i in players), strict=True)]
     weight = 1.0 - typed.delta if game.rules["endless"] else 1.0

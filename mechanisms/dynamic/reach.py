@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
-# The most beliefs to enumerate. Larger games are not searched for deviations.
+# The maximum number of reachable beliefs to enumerate. Larger games are not searched for deviations.
 MOST = 4000
 # Beliefs that agree to this many decimals are merged.
 SAME = 12
@@ -34,7 +34,7 @@ class BeliefNode:
 
     Attributes:
         pi: the belief about each agent.
-        gamma: each agent's prescription (K, A) at these beliefs.
+        gamma: each agent's prescription (types, actions) at these beliefs.
         then: action profile -> the index of the resulting node in the next stage.
     """
 
@@ -60,8 +60,10 @@ class ReachableBeliefs:
 
     @property
     def beliefs(self) -> list[Beliefs]:
-        """The reachable beliefs at which expected payoffs are looked up: those before each stage and, in an
-        endless game, also those after the last stage enumerated.
+        """The reachable beliefs whose expected payoffs are needed.
+
+        These are the beliefs before each stage and, in an endless game, also those after the last stage
+        enumerated.
         """
         every = [node.pi for stage in self.stages for node in stage]
         return [*every, *self.last] if self.book.terms.endless else every
@@ -83,7 +85,8 @@ class ReachableBeliefs:
 
         Args:
             i: the agent's index.
-            choose: its strategy, as a function (action values, prescriptions (K, A), type, stage) -> value.
+            choose: its strategy, as a function (action values, prescriptions (types, actions), type,
+                stage) -> value.
         """
         game, first = self.book.game, sum(self.book.game.types[:i])
         ahead = self.after[:, first : first + game.types[i]]
@@ -197,7 +200,7 @@ def played(q: Array, gamma: Array, x: int, stage: int) -> float:
 
 
 def best(q: Array, gamma: Array, x: int, stage: int) -> float:
-    """Return the value of the best action."""
+    """Return the highest of the expected payoffs ``q`` of a player's actions."""
     return float(q.max())
 
 

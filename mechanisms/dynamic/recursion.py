@@ -1,4 +1,4 @@
-"""Solve a game by backward recursion on a grid of beliefs, using each stage's payoffs for the one before."""
+"""Solve a game on a grid of beliefs by backward recursion, from the last stage to the first."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class PolicyTable:
 
     Attributes:
         values: (points, types of all agents) the value function V.
-        theta: (points, L) the action probabilities, flattened over agents, types and actions.
+        theta: (points, probabilities) the action probabilities, flattened over agents, types and actions.
     """
 
     values: Array
@@ -78,8 +78,8 @@ class Sweep:
         where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
         self.order = np.argsort(where, axis=0, kind="stable") if game.alike else None
         ordered = np.sort(where, axis=0) if game.alike else where
-        # For each grid point, find the point that is solved in its place. In a symmetric game that is the
-        # point with the players' beliefs sorted; otherwise it is the point itself.
+        # In a symmetric game, grid points that differ only in the order of the players share one solution, so
+        # map each point to the one with sorted beliefs. In other games, map each point to itself.
         self.source = sum(ordered[j] * grid.strides[j] for j in range(len(where)))
         classes: dict[tuple[int, ...], list[int]] = {}
         for point in np.unique(self.source).tolist():
@@ -110,8 +110,10 @@ class Sweep:
 
 
 def groups_of(keys: Sequence[object], *, alike: bool) -> tuple[int, ...]:
-    """Number the groups of players that share a strategy. In a symmetric game (``alike``), consecutive
-    players with equal keys form a group. Otherwise each player has its own.
+    """Return a group number for each player. Players in one group share a strategy.
+
+    In a symmetric game (``alike``), consecutive players with equal keys form a group. Otherwise each player
+    has its own.
     """
     if not alike:
         return tuple(range(len(keys)))

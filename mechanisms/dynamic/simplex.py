@@ -30,7 +30,7 @@ class Simplex:
 
     Attributes:
         steps: the number of intervals, n. With two types the grid may have extra points.
-        points: (G, K) the distributions. With two types they are sorted by the first probability.
+        points: (points, types) the distributions. With two types they are sorted by the first probability.
         place: a map from a lattice point's integer code to its index in ``points``.
     """
 
@@ -40,10 +40,10 @@ class Simplex:
 
     def between(self, belief: Array) -> tuple[list[Index], list[Array]]:
         """Return the grid points at the corners of the cell around each belief, and their interpolation
-        weights. A cell has as many corners as there are types, K.
+        weights. A cell has as many corners as the player has types.
 
         Args:
-            belief: (K, M).
+            belief: (types, batch).
         """
         types, many = belief.shape
         if types == 1:
@@ -87,7 +87,8 @@ def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
         first = sorted({*(k / steps for k in range(steps + 1)), *more})
         return Simplex(steps, np.array([(p, 1.0 - p) for p in first]), np.zeros(0, np.int64))
     radix = (steps + 1) ** np.arange(types - 1)
-    # Codes that belong to no grid point keep the index 0. Their interpolation weight is always 0.
+    # Build a lookup table from a point's integer code to its index in the grid. Unused codes map to index 0,
+    # which is harmless because their interpolation weight is always 0.
     place = np.zeros((steps + 1) ** (types - 1), np.int64)
     points: list[list[float]] = []
     for sums in itertools.combinations_with_replacement(range(steps + 1), types - 1):
@@ -133,10 +134,11 @@ class BeliefGrid:
         return [np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, at, strict=True)]
 
     def read(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
-        """Interpolate the C columns of values in ``table`` from the grid points to M beliefs, giving (M, C).
+        """Interpolate the values in ``table`` from the grid points to other beliefs, giving one row per
+        belief.
 
         Args:
-            table: (size, C) the values at the grid points.
+            table: (points, values) the values at the grid points.
             around: the result of ``Simplex.between`` for each agent.
         """
         found: Array | None = None

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 # The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
 # fraction of the largest reward.
 STILL = 1e-8
-# Once the set of actions played stops changing, the payoffs of an infinite-horizon game converge at the rate
-# of the discount factor and can be extrapolated. Extrapolate only after PATIENCE iterations, and only if the
-# payoffs' relative change is at most SLOW.
+# When to speed up the solution of an infinite-horizon game by extrapolating its payoffs: after PATIENCE
+# iterations, if their relative change is at most SLOW. Extrapolation works because the payoffs converge at
+# the rate of the discount factor once the set of actions played stops changing.
 PATIENCE, SLOW = 20, 0.1
 # An action whose probability is within this distance of 0 or 1 counts as never or always played.
 PURE = 1e-6
@@ -49,8 +49,10 @@ class SweepSummary:
 
 
 class Solver:
-    """Solves a game on demand in sweeps, each of which solves one stage at every belief on the grid. The
-    function ``solver`` shares one instance per game within a process.
+    """An incremental solver for a dynamic game. Each step (sweep) solves one stage at every belief on the
+    grid.
+
+    The function ``solver`` shares one instance per game within a process.
 
     Attributes:
         swept: the sweeps so far.
@@ -161,8 +163,8 @@ def _change(values: Array, before: Array | None) -> float:
 
 
 def _started(game: TypedGame) -> More:
-    """Return the first beliefs to add to the uniform grid: the priors of the players with two types. Play
-    always reaches them.
+    """Return the players' priors as extra points for the belief grid, since every game starts there. Only
+    players with exactly two types get an extra point.
     """
     return _shared(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class ActionStrategy(Strategy):
-    """Base class for strategies that deviate with probability ``size`` in each stage (honest at 0)."""
+    """Base class for strategies that deviate with probability ``size`` in each stage. Size 0 is honest."""
 
     honest = 0.0
     sizes = (0.0, 0.25, 0.5, 0.75, 1.0)
@@ -30,7 +30,7 @@ class ActionStrategy(Strategy):
         """Return the agent's action probabilities.
 
         Args:
-            gamma: (K, A) the equilibrium prescription for each of the agent's types.
+            gamma: (types, actions) the equilibrium prescription for each of the agent's types.
             kind: its true type.
             stage: counted from 0.
         """
@@ -44,7 +44,9 @@ class ActionStrategy(Strategy):
 
 
 class Pretend(ActionStrategy):
-    """Imitate the next type, in cyclic order, with probability ``size`` in every stage; honest at 0."""
+    """Act like the next type in the player's list, with probability ``size`` in every stage.
+    The last type imitates the first. Size 0 is honest.
+    """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return the equilibrium action probabilities of the type after ``kind``, in cyclic order."""
@@ -53,7 +55,9 @@ class Pretend(ActionStrategy):
 
 
 class First(ActionStrategy):
-    """Take the first action (do not contribute) with probability ``size`` in every stage; honest at 0."""
+    """Take the first action (do not contribute) with probability ``size`` in every stage.
+    Size 0 is honest.
+    """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return probabilities that always select the first action in the player's list."""
@@ -61,7 +65,9 @@ class First(ActionStrategy):
 
 
 class Last(ActionStrategy):
-    """Take the last action (contribute) with probability ``size`` in every stage; honest at 0."""
+    """Take the last action (contribute) with probability ``size`` in every stage.
+    Size 0 is honest.
+    """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return probabilities that always select the last action in the player's list."""
@@ -69,8 +75,8 @@ class Last(ActionStrategy):
 
 
 class Delay(ActionStrategy):
-    """Send a false signal: take the first action with probability ``size`` in the first stage only; honest at
-    0.
+    """Mislead the others in the opening stage by taking the first listed action with probability ``size``.
+    Size 0 is honest.
     """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:

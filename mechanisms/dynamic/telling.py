@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.solver import Solver
     from vicinal.node.protocol.part import AgentId
 
-# An upper bound on round numbers.
+# A round number that no run reaches. It stands for an unknown final round, and bounds received counters.
 NEVER = 2**62
-# The most points that a message may add to the grid of beliefs about one player.
+# The maximum number of points that a message may add to the grid of beliefs about one player.
 MOST = 2000
 
 

@@ -84,8 +84,8 @@ def sharing(
 def buying(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Run one household under peak-load pricing. It buys its optimal amount at the supplier's price, which
-    depends on the number of households.
+    """Run one household under peak-load pricing. The household buys the amount of electricity that is best
+    for it at the supplier's price. That price depends on the number of households.
 
     No types are revealed. The arguments are those of ``sharing``.
     """
@@ -96,8 +96,8 @@ def buying(
 
 
 def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
-    """Return the extra amount that this agent requested on top of its share, and its net payment for that
-    amount. Each agent's payment is refunded to the other agents in equal parts.
+    """Return the amount of the good that this agent requested on top of its share, and its net payment for
+    that amount. Each agent's payment is divided equally among the other agents.
     """
     setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}

@@ -46,10 +46,12 @@ class SharingProblem:
 
     @property
     def largest_share(self) -> float:
-        """An upper bound on any agent's share, which serves as the scale of amounts."""
+        """An upper bound on any agent's share. Tolerances for amounts of the good are relative to
+        this bound.
+        """
         if self.form == "grid":
             return max(2.0 * self.types[-1], self.minimum)
-        # The `corn` valuation stops growing at the amount 1.
+        # Under the valuation function `corn`, an agent gains nothing from more than one unit of the good.
         return min(self.capacity, 1.0) if self.form == "corn" else self.capacity
 
     def at(self, eps: float) -> SharingProblem:
@@ -57,24 +59,26 @@ class SharingProblem:
         return replace(self, eps=eps)
 
     def value(self, x: float, kind: int) -> float:
-        """Return the value of the amount x to an agent of this type."""
+        """Return what ``x`` units of the good are worth to an agent of this type."""
         return value(self.form, x, self.types[kind])
 
     def counted(self, z: float) -> float:
-        """Return g(z) = z - eps z^2, the contribution of a valuation z to the fair objective."""
+        """Return what one agent's valuation z contributes to the objective of fair sharing: z - eps z^2,
+        where eps is the fairness parameter.
+        """
         return z - self.eps * z * z
 
     def supply_cost(self, total: float) -> float:
-        """Return the cost of supplying this total amount."""
+        """Return the cost of supplying this total amount of the good."""
         return self.cost * total * total if self.form == "grid" else 0.0
 
     def wanted(self, price: float, kind: int) -> float:
-        """Return this type's demand at a unit price, for the ``grid`` valuation."""
+        """Return how much electricity an agent of this type demands at a unit price (``grid`` valuation)."""
         return 2.0 * max(self.types[kind] - price, 0.0)
 
     def welfare(self, counts: tuple[int, ...]) -> float:
-        """Return the largest possible sum of valuations minus the supply cost, given the number of agents of
-        each type. Return 0 if there are no agents.
+        """Return the optimal welfare, given the number of agents of each type. Welfare is the sum of
+        valuations minus the supply cost, and is 0 if there are no agents.
         """
         if not any(counts):
             return 0.0
@@ -110,7 +114,8 @@ def allocate(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, .
 
 
 def _price(excess: Callable[[float], float], dearest: float, enough: float) -> float:
-    """Find the root of a decreasing function in [0, dearest], or the nearer end if there is none.
+    """Find the market-clearing price, at which the decreasing function ``excess`` is 0. If that price is not
+    between 0 and ``dearest``, return the nearer of these limits.
 
     The method is regula falsi (Illinois), with a bisection every fourth step.
     """

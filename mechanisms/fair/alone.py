@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.tables import Table
 
 Row = tuple[dict[int, float], float]
-# The most entries in a tax table. Such a table easily fits in a message and takes about a second to compute.
+# The maximum number of entries in a tax table. A table of this size easily fits in a message and takes about
+# a second to compute.
 MOST = 1 << 12
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCED = 1e-9
@@ -92,8 +93,10 @@ def _rows(setting: SharingProblem, prior: Sequence[float], agents: int) -> Itera
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | None = None) -> Table:
-    """Return the tax table that maximises the smallest loss from misreporting a type. That loss is negative
-    if no taxes make truthful reporting optimal.
+    """Return the tax table that best deters agents from misreporting their types.
+
+    The table maximises the smallest loss from a misreport. That loss is negative if no taxes make truthful
+    reporting optimal.
 
     Args:
         most: the limit on |tax|; None uses ``largest``.

@@ -1,4 +1,7 @@
-"""Solve inequalities of the form z_k - z_j <= bound, with the largest margin that all of them allow."""
+"""Find a tax for each type, given upper bounds on the difference between every two types' taxes.
+
+With z_k as the tax of type k, the constraints are z_k - z_j <= bounds[k][j].
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,8 @@ if TYPE_CHECKING:
 
 
 def room(bounds: Sequence[Sequence[float]]) -> float:
-    """Return the largest s for which some z has z_k - z_j <= bounds[k][j] - s for all k != j.
+    """Return the largest margin by which taxes can satisfy all ``bounds``. ``bounds[k][j]`` is an upper bound
+    on the tax of type k minus the tax of type j.
 
     This is the minimum cycle mean, found by Karp's algorithm. It is negative if the bounds are infeasible.
     """
@@ -23,8 +27,10 @@ def room(bounds: Sequence[Sequence[float]]) -> float:
 
 
 def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
-    """Return z with z_k - z_j <= bounds[k][j] - less for all k != j. It is found by shortest paths and
-    shifted so that its largest entry is 0.
+    """Return a tax for each type, such that all tax differences stay at least ``less`` below their
+    ``bounds``.
+
+    The taxes are found by shortest paths, and shifted so that the largest is 0.
     """
     n = len(bounds)
     z = [0.0] * n
@@ -34,7 +40,9 @@ def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
 
 
 def slack(bounds: Sequence[Sequence[float]], paid: Sequence[float]) -> float:
-    """Return the smallest margin by which paid[k] - paid[j] stays below bounds[k][j], over all k != j."""
+    """Return the smallest margin by which the taxes ``paid`` satisfy ``bounds``. ``bounds[k][j]`` is an upper
+    bound on the tax of type k minus the tax of type j.
+    """
     n = len(bounds)
     return min(
         (bounds[k][j] - (paid[k] - paid[j]) for k in range(n) for j in range(n) if j != k), default=math.inf

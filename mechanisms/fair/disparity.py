@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def deviation(values: Sequence[float]) -> float:
-    """Return the sample standard deviation (divisor N - 1), or 0 for a single value."""
+    """Return the sample standard deviation (with Bessel's correction), or 0 for a single value."""
     if len(values) < 2:
         return 0.0
     mean = math.fsum(values) / len(values)
@@ -32,7 +32,8 @@ def gini(values: Sequence[float], *, corrected: bool = False) -> float:
         ValueError: unless the mean is positive.
     """
     mean, n = _mean(values), len(values)
-    # With x ascending, the sum of |x_i - x_j| over all pairs is twice that of (2k - n + 1) x_k.
+    # Avoid a loop over all pairs of values. In the sum of their absolute differences, the value at index k of
+    # the n sorted values has the coefficient 2 (2k - n + 1).
     weighted = math.fsum((2 * k - n + 1) * x for k, x in enumerate(sorted(values)))
     index = weighted / (n * n * mean)
     return index * n / (n - 1) if corrected and n > 1 else index

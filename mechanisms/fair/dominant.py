@@ -44,8 +44,10 @@ class Choice:
 
     @property
     def room(self) -> float:
-        """The width Delta of the range of extra taxes on a high report that keep both types truthful. It is
-        negative if there is no such tax.
+        """The gap between the largest and the smallest extra tax for reporting the high type that keep both
+        types truthful.
+
+        The gap (Delta) is negative if there is no such tax.
         """
         return self.most - self.least
 

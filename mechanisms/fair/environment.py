@@ -95,7 +95,7 @@ class Types(Environment):
         return {i: [shares[own["kind"]]] for i, own in game.private.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the agent's valuation v(x; theta) of its share."""
+        """Return what the agent's share is worth to an agent of its type."""
         return value(own["valuation"], amounts[0], own["theta"])
 
     def welfare(self, game: Game, amounts: Amounts) -> float:

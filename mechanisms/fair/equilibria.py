@@ -1,5 +1,5 @@
-"""Enumerate the equilibria of a two-agent game in which the extra amount that an agent may request on top of
-its share is restricted to a finite grid.
+"""Enumerate the equilibria of a small fair-sharing game with two agents. Each agent reports a type and
+chooses from a finite list how much of the good to request on top of its share.
 
 Two agents with two equally likely types share one unit (``corn``). If their reports differ, the high reporter
 pays ``tax`` to the other. Each also sends a nudge (see ``nudges``) from a finite grid.

@@ -50,8 +50,10 @@ def _own(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float,
 
 
 def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return the largest expected loss that taxes can impose on every misreport of a type. If some misreport
-    stays profitable under any taxes, raise ``NotTruthful`` naming the types involved.
+    """Return the largest margin by which taxes can make truthful reporting beat every misreport, in
+    expectation.
+
+    If some misreport stays profitable under any taxes, raise ``NotTruthful`` naming the types involved.
     """
     bounds = gains(setting, beliefs, agents)
     room = cycles.room(bounds)

@@ -88,8 +88,8 @@ def halves(values: Iterable[float]) -> tuple[float, float, float]:
 
 
 def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
-    """Return the coefficient of the quadratic supply cost at which the welfare-maximising supply is the
-    fraction ``part`` of the demand at price 0.
+    """Calibrate the quadratic supply cost. Return the cost coefficient at which it is optimal to supply the
+    fraction ``part`` of what the loads would consume for free.
     """
     wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)

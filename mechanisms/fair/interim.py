@@ -70,8 +70,9 @@ def supply(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 
 def externality(setting: SharingProblem, beliefs: Beliefs, agents: int, *, supplier: bool) -> float:
-    """Return the smallest expected loss of total welfare when one agent misreports its type. This is H in
-    condition (A2) of Sinha's thesis.
+    """Return the smallest expected loss of total welfare when one agent misreports its type.
+
+    Condition (A2) of Sinha's thesis calls this loss H.
 
     Together with condition (B), H > 0 is sufficient for truthful, budget-balanced taxes.
 

@@ -50,8 +50,9 @@ class FairSharingMechanism(Mechanism):
     verify = later("vicinal.mechanisms.fair._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Fill in the keys missing from a result saved by version 0.1. That version measured errors in shares
-        in absolute units, so their scale is 1.
+        """Fill in the keys missing from a result saved by version 0.1.
+
+        That version measured errors in shares in absolute units, so the scale of these errors is set to 1.
         """
         benchmark = found.get("optimal_welfare") if found.get("minimum_holds") else None
         return {"amount_scale": 1.0, "efficient": False, "benchmark_welfare": benchmark, **found}

@@ -1,5 +1,5 @@
-"""The *nudge*: a small change to its share that an agent may request along with its reported type. Allowing
-it makes truthful reporting the unique equilibrium.
+"""Let each agent request a small change to its share (a *nudge*) when it reports its type. This option makes
+truthful reporting the unique equilibrium.
 
 See equation 5.16 and Theorem 5.1 of Sinha's thesis. With its type, an agent sends a number y in [-d, d]. It
 gets y in addition to its share, at the marginal value of its reported type; at y = -d or d it pays a
@@ -36,8 +36,8 @@ def held_back(setting: SharingProblem, agents: int, most: float) -> SharingProbl
 
 
 def price(setting: SharingProblem, share: float, kind: int) -> float:
-    """Return the unit price that an agent pays for an amount on top of its share. It is the marginal value of
-    the reported type ``kind`` at that share.
+    """Return the unit price of the good that an agent buys on top of its share. The price is the marginal
+    value of that share to the reported type ``kind``.
     """
     return slope(setting.form, share, setting.types[kind])
 
@@ -68,8 +68,8 @@ def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: flo
 
 
 def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
-    """Return the supremum of the expected gain from changing one's share by less than ``most``, for an agent
-    of type ``true`` that reports ``said``.
+    """Return how much an agent of type ``true`` that reports ``said`` can expect to gain by requesting a
+    change to its share. The result is the supremum over all changes smaller than ``most``.
 
     Return infinity unless the gain increases all the way to the bound, for all reports of the others.
     """
@@ -100,8 +100,8 @@ def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, sai
 
 @functools.lru_cache(maxsize=16)
 def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return the largest limit on a nudge (a requested change to an agent's share) at which truthful
-    reporting is the unique equilibrium. Return 0 if no limit achieves that.
+    """Return how large a change to their shares agents may be allowed to request, with truthful reporting as
+    the unique equilibrium. Return 0 if no limit on these requests makes the equilibrium unique.
     """
     if setting.form == "linear":
         return 0.0  # nudges rule out misreports only if marginal values vary with the amount

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# The most combinations of types for which `Profiles.identified` tests the prior (condition (B) of Sinha's
-# thesis). The cost is quadratic in their number.
+# The maximum number of type combinations for which the prior is tested against condition (B) of Sinha's
+# thesis. The time of that test, `Profiles.identified`, is quadratic in this number.
 MOST_PROFILES = 1024
 
 

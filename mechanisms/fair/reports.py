@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# Amounts and taxes are compared to six decimals, to ignore numerical noise from solvers.
+# Agents compare shares and taxes in steps of 1 / GRAIN, to ignore numerical noise from solvers.
 GRAIN = 1e6
 
 

@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 
 
 class Misreport(Strategy):
-    """Report the type ``size`` steps higher, or lower if negative; honest at 0. If nudges are allowed, also
-    request the most profitable one.
+    """Report a type that is ``size`` places above the true one in the list of types.
+    A negative size reports a lower type, and size 0 is honest. If agents may request a change to their share
+    (a nudge), also request the most profitable one.
     """
 
     honest = 0.0
@@ -26,7 +27,9 @@ class Misreport(Strategy):
 
 
 class Nudge(Strategy):
-    """Report truthfully, but request ``size`` times the largest extra amount; -1 to 1, honest at 0."""
+    """Report the true type, but request ``size`` times the largest allowed change to the agent's share.
+    The size ranges from -1 to 1, and size 0 is honest.
+    """
 
     honest = 0.0
     sizes = (-0.99, -0.5, 0.0, 0.5, 0.99, 1.0)
@@ -58,7 +61,7 @@ def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
 
 
 def nudged(strategy: Any, kind: int, said: int, most: float) -> float:
-    """Return the amount that an agent requests on top of its share, if its true type is ``kind`` and it
+    """Return how much of the good an agent requests on top of its share, if its true type is ``kind`` and it
     reports ``said``.
 
     Args:

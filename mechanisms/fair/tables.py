@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 Table = tuple[float, ...]
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCED = 1e-9
-# SOLVED is the solver's accuracy. ENOUGH is the expected loss from a misreport at which the solver stops
-# raising that loss. Both are relative to the largest value of a share.
+# SOLVED is the solver's accuracy. ENOUGH is a sufficient deterrent: the solver does not try to make a
+# misreport cost more than this in expectation. Both are relative to the largest value of a share.
 SOLVED, ENOUGH = 1e-6, 0.1
 
 
@@ -46,8 +46,10 @@ def largest(setting: SharingProblem, agents: int) -> float:
 
 
 def limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
-    """Return the linear program's upper limits on the absolute tax and on the loss that it seeks to impose on
-    a misreport. The tax limit is lowered slightly to allow for the solver's inaccuracy.
+    """Return two limits for the linear program: the largest absolute tax, and the expected loss that is
+    enough to deter a misreport.
+
+    The tax limit is lowered slightly to allow for the solver's inaccuracy.
     """
     most = largest(setting, agents)
     return most * (1.0 - SOLVED), ENOUGH * most

@@ -1,4 +1,5 @@
-"""The three valuation functions from chapter 5 of Sinha's thesis. Theta is the type and x the amount.
+"""The three valuation functions from chapter 5 of Sinha's thesis. Each gives the value of x units of the good
+to an agent of type theta.
 
 ``grid``    theta x - x^2/4 up to x = 2 theta, and theta^2 beyond: electricity.
 ``linear``  theta x.
@@ -21,8 +22,9 @@ FORMS = ("grid", "linear", "corn")
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """A valuation v(x) that is quadratic in the amount x until it reaches its maximum. It is written in terms
-    of its slope u = v'(x), as v = highest - bend * u^2.
+    """A valuation function that is quadratic in the amount of the good until the value reaches its maximum.
+
+    The value v of an amount x is written in terms of the slope u = v'(x), as v = highest - bend * u^2.
 
     Attributes:
         highest: theta -> the maximum of v.
@@ -37,13 +39,15 @@ class Form:
     amount: Callable[[float, float], float]
 
     def value(self, x: float, theta: float) -> float:
-        """Return the valuation v(x; theta)."""
+        """Return what ``x`` units of the good are worth to an agent of type ``theta``."""
         u = self.slope(x, theta)
         return self.highest(theta) - self.bend(theta) * u * u
 
     def demand(self, price: float, theta: float, eps: float, least: float) -> float:
-        """Return the fair share of type ``theta`` at a price. It is the smallest amount x >= ``least`` at
-        which the derivative of v(x) - eps v(x)^2 is at most the price.
+        """Return the fair share of an agent of type ``theta`` at a given unit price.
+
+        With valuation v and fairness parameter eps, this is the smallest amount x >= ``least`` at which the
+        derivative of v(x) - eps v(x)^2 is at most the price.
 
         In the slope u the equation is a cubic, convex and increasing above its largest root. Newton's method
         therefore converges monotonically from the right, and stops when rounding prevents progress.
@@ -75,10 +79,10 @@ PARABOLAS: Mapping[str, Form] = {
 
 
 def value(form: str, x: float, theta: float) -> float:
-    """Return the valuation v(x; theta), in money."""
+    """Return what ``x`` units of the good are worth to an agent of type ``theta``, in money."""
     return theta * x if form == "linear" else PARABOLAS[form].value(x, theta)
 
 
 def slope(form: str, x: float, theta: float) -> float:
-    """Return the marginal valuation v'(x; theta), in money per unit."""
+    """Return the marginal value, in money per unit, to an agent of type ``theta`` that has ``x`` units."""
     return theta if form == "linear" else PARABOLAS[form].slope(x, theta)

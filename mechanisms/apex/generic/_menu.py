@@ -30,7 +30,9 @@ def locate_errors(agent: str, step: str) -> Iterator[None]:
 
 
 def read_range(problem: ApexProblem[Any], private: Any) -> tuple[float, float]:
-    """Return the offset and the factor that scale a utility to [0, 1]. A constant utility has factor 0."""
+    """Return the offset and multiplier that map an agent's utility range to [0, 1]. The multiplier is 0 if
+    the utility is constant.
+    """
     low, high = map(float, problem.utility_range(private))
     if not 0.0 <= high - low < math.inf:
         raise ValueError(f"utility_range() returned {(low, high)}, which is not a finite interval")
@@ -69,7 +71,7 @@ class OptimiserMenu:
         return self._problem.share(outcome, self.index).ravel()
 
     def utility(self, outcome: Vector) -> float:
-        """Return the agent's utility from 0 to 1."""
+        """Return the agent's utility for ``outcome``, rescaled to lie between 0 and 1."""
         raw = float(self._problem.utility(self._own, self.share(outcome)))
         scaled = (raw - self._low) * self._factor
         if not -ROUNDING <= scaled <= 1.0 + ROUNDING:

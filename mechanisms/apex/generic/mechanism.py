@@ -115,7 +115,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         terms = BiddingRules(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
-        # A charge never exceeds its bid, so `ceiling` and its inverse are both the identity.
+        # A charge never exceeds its bid, so the token budget can take the bid itself as the worst-case
+        # charge.
         account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0

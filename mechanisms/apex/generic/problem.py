@@ -36,8 +36,11 @@ class ApexProblem(Generic[T]):
         return outcome
 
     def principal(self, outcome: Vector) -> float:
-        """Return the term of the objective that belongs to no agent: the designer's utility f0 plus any
-        regulariser. Its unit is one round's token budget.
+        """Return the part of the objective that belongs to no agent: the mechanism designer's own utility for
+        the outcome, plus any regulariser.
+
+        The value is measured in multiples of one round's token budget. The designer's utility is also called
+        f0.
         """
         return 0.0
 

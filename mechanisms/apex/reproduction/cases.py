@@ -140,8 +140,10 @@ def _compromise() -> dict[str, float]:
 
 
 def _not_by_vcg() -> dict[str, float]:
-    """Run the example with an equilibrium whose prices, (1.1, 0.9, 2, 0), are not VCG prices. Return the
-    error of that equilibrium, and the first agent's probability of the third item in an actual run.
+    """Run the APEX paper's example of an equilibrium whose item prices are not VCG prices.
+
+    The prices are (1.1, 0.9, 2, 0). Return the error of that equilibrium, and the first agent's probability
+    of the third item in an actual run.
     """
     raw = np.array([[11.0, 9.0, 14.0, 0.0]] * 2 + [[0.0, 0.0, 10.0, 0.0]] * 2)
     halves = np.array([[0.5, 0.5, 0.0, 0.0]] * 2 + [[0.0, 0.0, 0.5, 0.5]] * 2)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
-# The most beliefs that may be reachable from one prior. The games in Sinha's thesis stay below this limit.
+# The maximum number of beliefs reachable from one prior. The games in Sinha's thesis stay below this limit.
 MOST = 2000
 SAME = 10  # beliefs that agree to this many decimals are merged
 

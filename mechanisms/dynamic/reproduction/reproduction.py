@@ -66,8 +66,11 @@ class Chapter6:
 
 
 def waits_up_to(game: SolvedGame) -> float:
-    """Return the largest belief that the other player's cost is high (pi_2) at which a low-cost player does
-    not contribute. The public belief that its own cost is high (pi_1) is fixed at 0.9.
+    """Return the threshold up to which a low-cost player waits for the other player to contribute. The
+    threshold is a probability that the other player's cost is high.
+
+    The thesis calls that probability pi_2. The public belief that the waiting player's own cost is high
+    (pi_1) is fixed at 0.9.
     """
     row = np.array(game.low)[POINTS - 2]
     return float(np.flatnonzero(row == 0.0).max(initial=0)) / (POINTS - 1)

@@ -107,7 +107,9 @@ class FairSharing(SealedMechanism[float]):
     says = "committed or revealed types"
 
     def value(self, x: float, theta: float) -> float:
-        """Return the value of the amount x to the type theta. It must be concave in x."""
+        """Return what ``x`` units of the good are worth to an agent of type ``theta``. The function must be
+        concave in ``x``.
+        """
         return valuations.value(self.valuation, x, theta)
 
     def slope(self, x: float, theta: float) -> float:
@@ -167,8 +169,10 @@ class FairSharing(SealedMechanism[float]):
         return max(1.0 - 2.0 * self.eps * self.value(x, theta), 0.0) * self.slope(x, theta)
 
     def _probe(self, agent: str, theta: float, most: float) -> None:
-        """Raise ValueError unless ``value`` appears concave with the derivative ``slope``. On each sampled
-        interval, the secant's slope must lie between the slopes at the two ends.
+        """Check at sample points that the user's ``value`` is concave and that ``slope`` is its derivative.
+
+        Raise ValueError unless, on each sampled interval, the secant's slope lies between the slopes at the
+        two ends.
         """
         for a, b in itertools.pairwise(np.linspace(self._minimum(agent), most, 65).tolist()):
             first, last = self.value(a, theta), self.value(b, theta)

@@ -73,9 +73,12 @@ class FairnessPoint:
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """One point of Figure 17 of Sinha's thesis. ``alone`` and ``with_supplier`` are the smallest expected
-    welfare loss H from a misreport, without and with the supply cost. ``room`` is the width A of the range of
-    tax differences that keep both types truthful.
+    """One data point of Figure 17 of Sinha's thesis, which measures how easily taxes can keep agents
+    truthful.
+
+    ``alone`` and ``with_supplier`` are the smallest expected welfare loss from a misreport (H in the thesis),
+    without and with the supply cost. ``room`` is the width of the range of tax differences that keep both
+    types truthful (A in the thesis).
     """
 
     eps: float
