@@ -36,7 +36,7 @@ def write_csv(columns: Mapping[str, Sequence[Any]], path: str | os.PathLike[str]
     content = text.getvalue()
     if path is not None:
         try:
-            # Excel needs the byte order mark to recognise UTF-8.
+            # Start non-ASCII files with a byte order mark, which Excel needs to recognise UTF-8.
             Path(path).write_bytes(content.encode("ascii" if content.isascii() else "utf-8-sig"))
         except OSError as error:
             raise UserError(f"{path}: cannot be written: {error.strerror or error}") from None

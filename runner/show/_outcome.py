@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import OutcomeTable
     from vicinal.runner.judge.result import Result
 
-_MOST_ENTRIES = 4  # the most entries of a vector or lottery that an abbreviated table shows
+_MOST_ENTRIES = 4  # The maximum number of entries of a vector or lottery that an abbreviated table shows.
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
     """Format the outcome of a run.
 
     Args:
-        limit: the most rows to display. None abbreviates nothing and adds the reference values.
+        limit: the maximum number of rows. None abbreviates nothing and adds the reference values.
         private: whether to include columns that are computed from private utilities.
     """
     table = get_table(result)
@@ -107,7 +107,8 @@ def _format_entries(column: NamedColumn, agent: str, most: int | None) -> str:
             for action, stages in spans
         ]
     else:
-        if most and len(row) > most and "0" not in row:  # named entries stay identifiable without the zeros
+        # Shorten a long vector by omitting its zeros, but only if its entries have names to identify them.
+        if most and len(row) > most and "0" not in row:
             row = {name: cell for name, cell in row.items() if cell != 0} or row
         parts = [
             _format_cell(cell)

@@ -66,8 +66,8 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
     )
     for column in table.named:
-        # Put numeric option names in brackets if they differ from the options' indices, because a column name
-        # such as ``chance.1`` means the option at index 1.
+        # A column name such as ``chance.1`` refers to the option at index 1. To avoid confusion, put brackets
+        # around option names that are numbers but differ from the options' indices.
         clash = column.kind != "actions" and any(
             entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
         )

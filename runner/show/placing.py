@@ -17,18 +17,18 @@ if TYPE_CHECKING:
     Places = NDArray[np.float64]
     Pairs = NDArray[np.int64]
 
-# Graphs with up to this many nodes are laid out by full stress majorisation, which costs O(n^2) per
-# iteration, about 0.3 s in total at this size. Larger graphs use only the edges and the distances to a sample
-# of nodes (the pivots).
+# The maximum number of nodes for which the layout considers the distances between all pairs (full stress
+# majorisation, about 0.3 s at this size). The cost is quadratic, so larger graphs use only the edges and the
+# distances to a sample of nodes (the pivots).
 EXACT = 120
 PIVOTS, SWEEPS = 60, 80
-# A layout has a dense core if its median radius is below SKEWED times the largest. It is then blended with a
-# uniform layout, which gets the weight EVENED.
+# Settings for spreading out a layout with a crowded centre. If the nodes' median distance from the centre is
+# below SKEWED times the largest, the layout is blended with a uniform one, which gets the weight EVENED.
 SKEWED, EVENED = 0.4, 0.8
 
 
 def place(graph: nx.DiGraph, agents: Sequence[str]) -> Places:
-    """Return deterministic node positions in [-1, 1], with shape (N, 2).
+    """Return an (x, y) position for each agent, with coordinates from -1 to 1. The layout is deterministic.
 
     Trees are drawn radially. Rings and disconnected graphs are drawn on a circle. In other graphs, distances
     in the drawing approximate hop distances.
@@ -84,8 +84,10 @@ def _radial(tree: Any, agents: Sequence[str]) -> Places:
 
 
 def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Places:
-    """Lay out a large graph so that drawn distances approximate hop distances d (sparse stress layout). Only
-    the edges and the distances to a few well-spread pivot nodes count, each with weight 1/d^2.
+    """Lay out a large graph so that distances in the drawing approximate hop distances.
+
+    This is a sparse stress layout. Only the edges and the distances to a few well-spread pivot nodes count,
+    each weighted by the inverse square of the hop distance.
     """
     n, pivots, hops = len(agents), [0], []
     nearest = np.full(n, np.inf)
@@ -96,7 +98,7 @@ def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Place
         if len(pivots) == PIVOTS:
             break
         pivots.append(int(nearest.argmax()))
-    distances = np.array(hops).T  # (n, pivots)
+    distances = np.array(hops).T  # One row per node and one column per pivot node.
     # Initialise with classical multidimensional scaling on the pivot distances.
     squared = distances**2
     centred = squared - squared.mean(0) - squared.mean(1, keepdims=True) + squared.mean()

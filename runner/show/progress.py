@@ -32,7 +32,7 @@ _PHASE_OF_KIND = {
 # Limit the redraw rate: a redraw takes about a millisecond, and longer with many agents.
 REDRAWS = 10  # per second
 AGENT_COST = 2e-6  # redraw time per agent, in seconds
-# Window in seconds for measuring rounds per second.
+# The displayed speed, in rounds per second, is averaged over this many seconds.
 PACE_OVER = 2.0
 # Minimum seconds between lines about agents suspected to be down, when the output is not a terminal.
 DOWN_PAUSE = 1.0
@@ -301,8 +301,8 @@ class Progress:
 
 
 def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Given the neighbours that each agent flagged, for example as down, map each flagged agent to the agents
-    that flagged it.
+    """Invert a mapping from each agent to the neighbours that it flagged, for example as down. The result
+    lists who flagged each agent.
     """
     named: dict[str, list[str]] = {}
     for agent, others in by_agent.items():
@@ -317,7 +317,7 @@ def _more(others: Collection[str]) -> str:
 
 
 def _move(counter: Counter[Any], before: Any, after: Any) -> None:
-    """Move one count from ``before`` to ``after``, deleting a key whose count reaches 0."""
+    """Decrement the counter's key ``before`` and increment ``after``. Delete a key whose count reaches 0."""
     if before != after:
         counter[before] -= 1
         if not counter[before]:

@@ -24,10 +24,11 @@ if TYPE_CHECKING:
 
 AGENT_LIMIT = 40
 NARROWEST = 60  # the smallest console width used for the table, in characters
-SHORTEST = 40  # bytes; less than the header of any message
+# The mean message size is shown only from this many bytes up. Any encoded message's header is longer.
+SHORTEST = 40
 _OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"
-_WHOLE, _FIRST = 20, 10  # an outcome of more than _WHOLE agents is abbreviated to _FIRST rows
+_WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
 _RATES = ("contraction", "observed rate", "spectral radius")
 _PARTS = 8  # maximum number of connected components to list
 
@@ -203,8 +204,8 @@ def _network(result: Result) -> list[Row]:
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
     each = result.bytes / max(1, result.messages)
-    # If the average message is smaller than a header, most messages passed between agents in the same process
-    # and were never encoded.
+    # Omit the mean message size if it is smaller than a header. In that case most messages stayed within one
+    # process and were never encoded.
     sizes = (
         f"{bytes_text(each)} per message"
         if each >= SHORTEST

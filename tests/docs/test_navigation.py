@@ -99,7 +99,8 @@ def test_no_page_names_a_place_of_one_machine():
 
 
 def test_every_link_of_a_page_leads_to_a_file_of_the_repository():
-    # Pages are also read in the repository, where the site's generated pages do not exist.
+    # Require links to point to real files, because people also read the pages in the repository, where the
+    # site's generated pages do not exist.
     for page in pages():
         text = re.sub(r"^```.*?^```", "", page.read_text("utf-8"), flags=re.DOTALL | re.MULTILINE)
         for target in re.findall(r"\]\(([^)#\s]+)(?:#[^)\s]*)?\)", re.sub(r"`[^`\n]*`", "", text)):
@@ -108,7 +109,8 @@ def test_every_link_of_a_page_leads_to_a_file_of_the_repository():
 
 
 def test_the_search_fetches_nothing():
-    # Without a local copy of the iframe-worker script, MkDocs' `offline` plugin makes pages download it.
+    # Check that the site includes the iframe-worker script. Otherwise MkDocs' `offline` plugin would make
+    # pages download the script.
     settings = (ROOT / "mkdocs.yml").read_text("utf-8")
     (script,) = re.findall(r"polyfills: \[(.*iframe-worker.*)\]", settings)
     assert (DOCS / script).is_file()

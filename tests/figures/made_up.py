@@ -22,8 +22,9 @@ def optimum(n: int, goods: int = 1) -> dict[str, list[float]]:
 def recorded(
     directory: Path, n: int = 5, rounds: int = 200, rate: float = 0.9, goods: int = 1, floor: float = 0.0
 ) -> Record:
-    """Write and return synthetic measurements. Agent i's allocation in round k is its optimum plus (-1)^i
-    rate^k, with noise of size ``floor``.
+    """Write and return synthetic measurements in which the allocation error shrinks by ``rate`` per round.
+
+    Agent i's allocation in round k is its optimum plus (-1)^i rate^k, with noise of size ``floor``.
     """
     random = np.random.default_rng(7)
     writer = ChunkWriter(directory, "r1")

@@ -26,7 +26,8 @@ def test_the_errors_are_the_largest_deviation_over_the_largest_share(tmp_path: P
 def test_prices_are_held_against_each_agent_s_own(tmp_path: Path):
     own = {f"n{i:02d}": [4.0 - i] for i in range(4)}
     errors = deviations(recorded(tmp_path, n=4, rounds=3, rate=0.5), "price", own)
-    # All synthetic prices are 4 + rate^k / 2, so the last agent, with target 1, has the largest error.
+    # Every agent's price in round k is 4 + rate^k / 2. The last agent's target price is 1, so its error is
+    # the largest.
     np.testing.assert_allclose(errors.values, [3.5 / 4, 3.25 / 4, 3.125 / 4], rtol=1e-12)
 
 
@@ -74,5 +75,6 @@ def test_the_budget_is_held_against_the_taxes_of_complete_rounds_only(tmp_path: 
     writer.append(Batch("n01", ("tax",), k[:1], 1e9 + k[:1], np.array([[-1.0]])))
     writer.flush()
     balance = tax_balance(read(tmp_path))
-    assert balance.values[0] == 0.5  # |3 - 1| / (3 + 1)
+    # The absolute sum of the taxes, |3 - 1|, is divided by the sum of the absolute taxes, 3 + 1.
+    assert balance.values[0] == 0.5
     assert np.isnan(balance.values[1])  # n01 recorded no tax in this round

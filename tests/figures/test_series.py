@@ -114,7 +114,8 @@ def test_a_free_agent_that_has_stopped_keeps_what_it_had(tmp_path: Path):
     assert rounds.tolist() == [3, 4, 5]
     np.testing.assert_array_equal(values, [[1.0, np.nan], [2.0, 7.0], [3.0, 7.0]])
     in_rounds = Run("r", result_of(2), read(tmp_path), load_scenario("star-9")).record.series("allocation")[1]
-    assert np.isnan(in_rounds[2, 1])  # synchronous runs are not forward-filled
+    # In a synchronous run, a missing value is not replaced by the previous one.
+    assert np.isnan(in_rounds[2, 1])
 
 
 @pytest.mark.parametrize("kind", ["private", "directed", "network", "consensus"])
@@ -143,7 +144,8 @@ def test_in_a_consensus_that_fell_apart_each_agent_is_held_against_its_own_part(
             assert targets[agent] == pytest.approx(sum(values) / len(values), rel=1e-15)
     assert each.target == "the mean of its component"
     errors = distance(run)
-    # The error keeps falling. If both components were compared with the same mean, it would level off.
+    # Check that the error keeps falling. The error would level off if the network's two components were
+    # compared with the same mean.
     assert errors.values[errors.values.size // 2] < 1e-2 * errors.values[0]
     assert errors.values[-1] <= 1e-6
 
@@ -157,8 +159,8 @@ def test_exact_primitives_are_drawn_by_what_their_agents_know(runs: dict[str, Pa
     known = opened(runs, "counted")
     (counts,) = called(known, "counts")
     assert counts.values[0].tolist() == [1.0] * 7
-    # Check only the first agent. An agent that learns the number of agents in the last round cannot record
-    # it.
+    # Check only the first agent, because others may learn the number of agents too late to record that
+    # number.
     assert counts.values[-1, 0] == 7.0
     assert counts.targets.tolist() == [7.0] * 7
     assert (np.diff(counts.values, axis=0) >= 0).all()

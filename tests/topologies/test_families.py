@@ -104,7 +104,7 @@ def test_a_drawn_hessian_is_the_same_on_every_machine() -> None:
 
 
 def one(family: str, table: str) -> str:
-    """Return a scenario override that gives all three agents the same utility family and parameters."""
+    """Return a scenario setting that gives all three agents the same utility family and parameters."""
     return f'utilities={{family="{family}", agents={{{", ".join(f"a{k}={table}" for k in range(3))}}}}}'
 
 
@@ -126,8 +126,8 @@ def test_utilities_given_agent_by_agent_are_taken_over(family: str) -> None:
     assert list(scenario.utilities.values()) == [{"family": family, **expected}] * 3
 
 
-# Each key is an invalid override for a scenario with three agents and two goods. Its value lists the texts
-# expected in the first line of the error.
+# Each key is an invalid setting to apply to a scenario with three agents and two goods. Its value lists the
+# texts expected in the first line of the error.
 MISTAKES = {
     one("log-cosh", "{low=0.5, high=2.0}"): ("utilities.agents.a0.sigma: missing", "a finite number"),
     one("log-cosh", "{low=0.5, high=2.0, sigma=1, peak=1}"): (

@@ -1,5 +1,5 @@
-"""Figure panels that show a run's outcome: bars for amounts and votes, and grids for lotteries and
-actions.
+"""Figure panels that show a run's outcome. Allocations and votes are drawn as bars, and lotteries and actions
+as grids.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import NamedColumn, OutcomeTable
     from vicinal.runner.show.figures.run import Run
 
-    Drawing = tuple[str, float, Callable[[Any, float], None]]  # title, height in inches, callback
+    # A figure panel: its title, its height in inches, and the function that draws it.
+    Drawing = tuple[str, float, Callable[[Any, float], None]]
 
 _BAR_HEIGHT = 2.3  # inches
 _MOST_ENTRIES = 4  # longer vectors are drawn as one grid instead of one panel per entry

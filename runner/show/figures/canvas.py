@@ -57,11 +57,11 @@ FORMATS = ("png", "svg", "pdf")
 COLUMNS: Mapping[str, float] = {
     "column": 3.5,
     "page": 7.16,
-}  # IEEE widths in inches; other publishers use similar ones
+}  # Column and page widths of IEEE papers, in inches. Other publishers use similar ones.
 _WIDTHS = (2.0, 40.0)  # the allowed range of figure widths, in inches
 _SIZES = (4.0, 40.0)  # the allowed range of font sizes, in points
 _DPI = 160
-_NARROW = 4.0  # axes below this width in inches count as narrow
+_NARROW = 4.0  # Plots narrower than this, in inches, get shorter labels.
 _SHORT = 16  # characters per label line on narrow axes
 _UNDATED: Mapping[str, Any] = {"svg": {"Date": None}, "pdf": {"CreationDate": None}}
 # The mathtext font that matches each text font.
@@ -100,7 +100,9 @@ class FigureStyle:
 
     @property
     def height(self) -> float:
-        """The scale factor for panel heights, which shrink with the square root of the width."""
+        """The multiplier for panel heights. Narrow figures get lower panels, in proportion to the square root
+        of the figure's width.
+        """
         return math.sqrt(self.width / WIDTH)
 
     @property

@@ -97,7 +97,8 @@ def draw_convergence(axes: Any, run: Run, inches: float) -> None:
     """Draw the error curves of one run and a line at its tolerance."""
     labels: list[Label] = []
     curves = list(_curves(run))
-    # Choose the scale from the first non-zero curve; the others may contain only rounding noise.
+    # Choose a linear or logarithmic axis from the first non-zero curve, because the other curves may contain
+    # only rounding noise.
     _scale(axes, [curve.errors for curve in curves if (curve.errors.values > 0).any()][:1])
     for curve in curves:
         x, y = _shown(axes, curve.errors)
@@ -219,9 +220,10 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
 
 
 def _certified(axes: Any, run: Run) -> list[Label]:
-    """Draw the error predicted by the theoretical convergence rate, and return the line's label. The line
-    starts at the first positive error. The rate is the result's second eigenvalue if it has one, and its
-    contraction bound otherwise.
+    """Draw the error predicted by the theoretical convergence rate, and return the line's label.
+
+    The line starts at the first positive error. The rate is the result's second eigenvalue if it has one, and
+    its contraction bound otherwise.
 
     The bound applies per round, so nothing is drawn in asynchronous mode.
     """

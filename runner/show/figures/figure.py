@@ -35,13 +35,15 @@ if TYPE_CHECKING:
 
 # Panel names accepted for every run. The other names come from ``Quantity.key``.
 ALWAYS = ("convergence", "messages", "graph")
-MOST_RUNS = 28  # number of distinguishable line styles
+MOST_RUNS = 28  # The maximum number of runs in one figure, limited by the distinguishable line styles.
 MOST_GRAPHS = 4
 MOST_PANELS = 40
 MOST_GOODS = 3  # with more goods than this, the default figure omits the per-good panels
 _OVERVIEW_PANELS = 8  # maximum number of line plots in an overview without a convergence panel
 _TALL, _FLAT = 4.1, 2.3  # panel heights in inches
-_SIDE, _BESIDE_BAR = 5.4, 0.86  # graph size in inches; fraction of the width left by the colour bar
+# The side length of a graph drawing in inches, and the fraction of the figure's width that remains beside the
+# colour bar.
+_SIDE, _BESIDE_BAR = 5.4, 0.86
 _HEAD = 0.5  # height of the title in inches
 USUAL = FigureStyle()
 
@@ -100,8 +102,8 @@ def _default_panels(runs: Sequence[Run]) -> list[str]:
 
 
 def _needs_outcome(run: Run) -> bool:
-    """Return whether the default figure needs a panel of the final allocation. It does if the run allocates
-    something and the other panels would not show each agent's share.
+    """Return whether the default figure needs a panel of the final allocation. The panel is needed if the run
+    allocates something and no other panel shows each agent's share.
     """
     table = run.result.outcome_table if run.ended else None
     if table is None or "allocation" not in table.columns or list_charts(run):
@@ -252,7 +254,7 @@ def draw_overview(run: Run, path: str | os.PathLike[str]) -> None:
 
 
 def known(name: str, runs: Sequence[Run] = ()) -> None:
-    """Check that ``name`` is a valid panel for at least one of the runs.
+    """Check that the panel called ``name`` can be drawn for at least one of the runs.
 
     Raises:
         UserError: if it is not, suggesting the closest name.
@@ -406,7 +408,8 @@ def _phases(axes: Any, run: Run, end: int) -> None:
     if axes.get_title(loc="left"):
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
-    if 0 < play <= 0.7 * end:  # further right, the setup label would overlap the label of the last round
+    # Label the end of setup only if that label will not overlap the label of the last round.
+    if 0 < play <= 0.7 * end:
         labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 USUAL = "allocations"  # the quantity shown on the nodes by default
 NAMED = 40  # label every node in graphs with at most this many agents
-_ROOM = 17.0  # smallest node diameter, in points, that fits a number
+_ROOM = 17.0  # The smallest node diameter, in points, at which a value can be written inside the node.
 _LARGEST, _SMALLEST = 30.0, 2.2  # node diameters in points
 _GAP, _MARGIN = 0.25, 0.17  # gap between graphs and outer margin, as fractions of a graph's width
 _FAR = 20  # use a logarithmic colour scale if a value exceeds this multiple of the median
@@ -59,7 +59,7 @@ class GraphLayout:
         runs: one run per graph.
         what: name and unit of the node values.
         values: for each run, agent -> value.
-        spots: for each run, the node positions, shape (N, 2), in the graph's node order.
+        spots: for each run, the node positions, shape (agents, 2), in the graph's node order.
     """
 
     runs: Sequence[Run]

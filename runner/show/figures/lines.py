@@ -37,7 +37,8 @@ SPREAD = (
 )
 _DARK, _PALE = "#08306b", "#9ecae1"
 _ALIKE = 1e-3  # lines that end closer than this fraction of the largest value share one label
-_OVERSHOOT = 10  # use a symlog axis if the peak exceeds this multiple of the final values
+# Use a symmetric logarithmic axis if the curves peak above this multiple of their final values.
+_OVERSHOOT = 10
 
 
 def draw_series(axes: Any, series: Series, inches: float) -> None:
@@ -113,7 +114,7 @@ def _each(axes: Any, series: Series, values: NDArray[np.float64]) -> list[Label]
         )
         if few or rank in (0, count - 1):
             labels.append(Label(*ends[k], series.names[k], colour if few else "#333333"))
-    # A residual that is always 0 has no point on a log axis to attach a label to.
+    # Drop the labels of lines that have no plotted point, such as an all-zero line on a logarithmic axis.
     labels = [label for label in labels if np.isfinite(label.y)]
     if count > FEW and len(labels) == 2:
         first, last = labels[0], labels[-1]
@@ -159,8 +160,8 @@ def _scale(axes: Any, every: Sequence[Series]) -> None:
 
 
 def shows_targets(series: Series) -> bool:
-    """Return whether to mark the values that the lines should converge to. They are marked if there are
-    between 1 and ``MANY`` distinct ones.
+    """Return whether to mark the target values that the lines should converge to. Targets are marked if any
+    are known and at most ``MANY`` are distinct.
     """
     return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MANY
 

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
 Vector = NDArray[np.float64]
 
-# The rate is fitted between these fractions of the range of log(error). This excludes the rounding floor at
-# the bottom and the initial transient at the top.
+# The part of the error curve used to estimate the convergence rate, as fractions of the range of log(error).
+# Smaller errors are dominated by rounding, and larger ones by the initial transient.
 _FIT_FROM, _FIT_TO = 0.15, 0.75
 _FIT_POINTS = 8
 
@@ -26,8 +26,8 @@ class Errors:
     """The distance from the optimum in each recorded round.
 
     Attributes:
-        rounds: round numbers, shape (R,), ascending.
-        values: non-negative distances, shape (R,); NaN where there is no data.
+        rounds: round numbers, shape (rounds,), ascending.
+        values: non-negative distances, shape (rounds,); NaN where there is no data.
     """
 
     rounds: NDArray[np.int64]
@@ -37,14 +37,15 @@ class Errors:
 def deviations(
     record: Record, name: str, optimal: Mapping[str, Sequence[float]], *, relative: bool = True
 ) -> Errors:
-    """Return the maximum of |value - optimum| over agents and goods in each recorded round.
+    """Return, for each recorded round, the largest distance of any agent's measurement from its optimal
+    value, over all goods.
 
     Only agents with a row in that round count.
 
     Args:
         record: a record with the measurement ``name``, or ``name.0``, ``name.1``, ...
         name: the measurement, such as ``allocation`` or ``price``.
-        optimal: agent -> target, shape (K,). Agents without a target of that shape are ignored.
+        optimal: agent -> target, shape (goods,). Agents without a target of that shape are ignored.
         relative: divide by max |optimum|.
     """
     rounds, values, agents = record.goods(name)
@@ -57,7 +58,9 @@ def deviations(
 
 
 def allocation_errors(record: Record, optimal: Mapping[str, Sequence[float]]) -> Errors:
-    """Return the relative allocation error per round: max |x_i - x_i*| / max |x*|."""
+    """Return, for each round, the largest error of any agent's allocation, divided by the largest absolute
+    allocation in the optimum.
+    """
     return deviations(record, "allocation", optimal)
 
 
@@ -99,7 +102,8 @@ def largest(deviation: Vector) -> Vector:
 
 
 def tax_balance(record: Record) -> Errors:
-    """Return the budget imbalance per round: |sum of taxes| / sum of |taxes|.
+    """Return the budget imbalance in each round: the absolute value of the agents' total tax, divided by the
+    sum of their absolute taxes.
 
     A round in which some agent's tax is missing gives NaN. Agents that never recorded a tax left before this
     epoch and are ignored.

@@ -36,7 +36,7 @@ class ForwardFilledRecord(record.Record):
         remains only before an agent's first value.
         """
         rounds, values, agents = super().series(name, epoch)
-        # For each round and agent, the index of the most recent row that has a value.
+        # For each round and agent, find the index of the latest round so far in which the agent has a value.
         last = np.maximum.accumulate(np.where(np.isnan(values), -1, np.arange(rounds.size)[:, None]), axis=0)
         held = np.take_along_axis(values, np.maximum(last, 0), axis=0)
         return rounds, np.where(last >= 0, held, np.nan), agents
@@ -87,8 +87,8 @@ class Run:
     @cached_property
     def play(self) -> int:
         """The first round after setup, that is, the first in which a quantity was recorded."""
-        # For an unfinished run, use only the first quantity. Its list includes every measurement, and some
-        # are already recorded during setup, while the agents discover the graph.
+        # An unfinished run lists every measurement as a quantity, including those recorded during setup. Use
+        # only its first quantity to detect the end of setup.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))

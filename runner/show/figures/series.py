@@ -29,10 +29,10 @@ class Series:
     Attributes:
         title: the panel title.
         axis: the y-axis label, including the unit.
-        rounds: round numbers, shape (R,), ascending.
-        values: shape (R, L); NaN where there is no data.
-        names: the agent or link of each of the L lines.
-        targets: the value each line should converge to, shape (L,); NaN if unknown.
+        rounds: round numbers, shape (rounds,), ascending.
+        values: shape (rounds, lines); NaN where there is no data.
+        names: the agent or link of each line.
+        targets: the value each line should converge to, shape (lines,); NaN if unknown.
         log: whether the quantity is a distance, plotted on a log axis.
         of: whether each line is an ``agent`` or a ``link``.
         target: description of the targets.

@@ -40,8 +40,9 @@ LOOK_EVERY = 0.5
 # Seconds between reads of the measurement files while the broker delivers the same data. Fewer reads leave
 # more CPU time for the run.
 READ_EVERY = 5.0
-# Stop reconnecting after MOST_LOSSES consecutive connections that each lasted less than LASTING seconds. The
-# embedded Mosquitto uses the user name as client id, so two pages would keep disconnecting each other.
+# Stop reconnecting to the broker after MOST_LOSSES consecutive connections shorter than LASTING seconds.
+# Otherwise two pages would disconnect each other forever, because the embedded Mosquitto uses their common
+# user name as the client id.
 MOST_LOSSES, LASTING = 5, 5.0
 # One-character codes for the agent states sent to the browser.
 UNKNOWN, JOINING, UP, DONE, GONE, DOWN = "-", "j", "u", "d", "g", "x"
@@ -93,7 +94,8 @@ class Follower:
         Raises:
             UserError: if the record is of another version, or a run that has ended recorded nothing.
         """
-        # Check this before reading the result, or a run that ends in between would seem to have crashed.
+        # Check whether the run is alive before reading its result. In the other order, a run that ends in
+        # between would seem to have crashed.
         live = scenes.alive(self.scene.run_dir)
         self._took(scenes.ended(self.scene.run_dir))
         self.live = self.outcome is None and live is not None
@@ -210,8 +212,9 @@ class Follower:
 
     @property
     def _silent(self) -> bool:
-        """Whether the run has a result and may lack per-round measurements, because recording is off or its
-        mechanism need not record any.
+        """Whether it is normal for this run to have ended without per-round measurements.
+
+        This holds if the run has a result, and recording is off or the mechanism need not record anything.
         """
         loaded = self.scene.loaded
         nothing = not loaded.spec.record.every or loaded.family.silent(loaded.contract())

@@ -21,10 +21,12 @@ if TYPE_CHECKING:
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]
 
-CAPACITY = 720  # the most frames per run; must be even, and is roughly the width of a chart in pixels
-# Budget of values sent to a browser (24 MB of float32). Runs with many agents get fewer frames.
+# The maximum number of display frames per run. It must be even, and is roughly a chart's width in pixels.
+CAPACITY = 720
+# The maximum number of measured values sent to a browser (24 MB of float32). To stay within this limit, runs
+# with many agents get fewer frames.
 NUMBERS = 6_000_000
-# Maximum number of series shown. They are sorted with those in _FIRST at the front.
+# The maximum number of measurements that the page can plot. Those named in _FIRST are listed first.
 MOST_SERIES = 12
 ERROR, RESIDUAL, THRESHOLD = "error", "residual", "threshold"
 LARGEST = (ERROR, RESIDUAL, "gap_part")
@@ -41,7 +43,7 @@ class ConvergenceTarget:
 
     Attributes:
         of: the measurement compared with them, such as ``allocation``, ``estimate`` or ``known``.
-        values: agent -> its K target values.
+        values: agent -> its target values.
         scale: positive number by which distances are divided.
     """
 
@@ -60,8 +62,8 @@ class Frames:
 
     Attributes:
         names: the series, in display order.
-        values: name -> float32 array of shape (frames, N); NaN where there is no data.
-        times: Unix time of the last row in each frame, shape (frames, N); NaN where there is no data.
+        values: name -> float32 array of shape (frames, agents); NaN where there is no data.
+        times: Unix time of the last row in each frame, shape (frames, agents); NaN where there is no data.
         stride: rounds per frame.
         used: index after the last frame that has data.
         generation: changes whenever frames already sent to browsers become invalid.
@@ -93,7 +95,7 @@ class Frames:
         self.names: list[str] = []
         self.values: dict[str, NDArray[np.float32]] = {}
         self.times = np.full(shape, np.nan)
-        self._round = np.full(shape, -1, np.int64)  # round of the last row in each frame
+        self._round = np.full(shape, -1, np.int64)  # The latest round stored for each frame and agent.
         self.stride, self.used = 1, 0
         self.latest = np.full(len(self.agents), -1, np.int64)  # each agent's newest round
         self._dirty: tuple[int, int] | None = None
@@ -136,9 +138,9 @@ class Frames:
         Args:
             agent: the agent's id. Agents that are not displayed are ignored.
             epoch: the rows' epoch. An older epoch is ignored, and a newer one clears the frames.
-            rounds, times: shape (n,).
-            columns: the c measurement names.
-            values: shape (n, c).
+            rounds, times: shape (rounds,).
+            columns: the measurement names.
+            values: shape (rounds, measurements).
         """
         number = self._number.get(agent)
         if number is None or not rounds.size or not self._current(epoch):
@@ -172,7 +174,8 @@ class Frames:
                 if f"{name}.0" not in self.values:
                     self._known(name)
             for name, (_, values) in (self._error(number, columns) | columns).items():
-                for series in self.values.keys() & {name, f"{name}.0"}:  # a single good may be named "NAME.0"
+                # With a single good, the measurement may be stored as "NAME" or as "NAME.0". Update either.
+                for series in self.values.keys() & {name, f"{name}.0"}:
                     self.values[series][frame, number] = values[0]
 
     def _current(self, epoch: int) -> bool:
@@ -205,7 +208,7 @@ class Frames:
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
             if facts is not None and np.array_equal(own, facts):
-                continue  # a constant, recorded once together with the agent count N
+                continue  # Skip constants, which are recorded only together with the number of agents.
             if _UNSHOWN.match(name) or not self._known(name):
                 continue
             place = own // self.stride
@@ -281,7 +284,8 @@ class Frames:
         return changed
 
     def pack(self, begin: int, end: int) -> bytes:
-        """Encode frames as little-endian float32 with shape (1 + series, end - begin, N).
+        """Encode a range of display frames for the browser, as little-endian float32 with the shape (1 +
+        series, frames, agents).
 
         The times come first, in seconds since ``began``, followed by the series in the order of ``names``.
         """

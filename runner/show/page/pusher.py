@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 PUSH_EVERY, PUSH_EVERY_MANY, MANY = 1 / 11, 1 / 5, 200
 # A browser that falls this many updates behind is told to reload all data.
 BEHIND = 30
-# Seconds between keep-alive messages. Proxies and sleeping laptops drop idle connections.
+# Seconds between keep-alive messages, which are sent because proxies and sleeping laptops drop idle
+# connections.
 KEEP_ALIVE = 15.0
 
 

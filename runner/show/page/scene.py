@@ -46,7 +46,7 @@ class Scene:
         agents: ids of the displayed agents, ascending.
         total: number of agents in the run.
         edges: index pairs (i, j) into ``agents``, where i receives from j. Undirected edges appear once.
-        places: node positions in [-1, 1], shape (N, 2).
+        places: node positions in [-1, 1], shape (agents, 2).
         loaded: the scenario.
         aim: the values that the run should converge to, or None if unknown.
         private: agent -> its private input and its optimal share.
@@ -121,7 +121,8 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
         "tolerance": rules.get("stopping", {}).get("tolerance"),
-        # The error of counts and probabilities reaches exactly 0, which a log axis cannot show.
+        # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic
+        # axis cannot show.
         "linear": wanted is not None and wanted.unit in ("agents", "probability"),
         "seed": spec.seed,
         "recorded": len(loaded.recorded),
@@ -239,8 +240,8 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     """Convert the contents of ``result.json`` to a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
-    # Reload a run that was opened without its mechanism's code: the checks and quantities that replace the
-    # code are only written when the run ends.
+    # If the mechanism's code was not loaded, the page relies on the checks and quantities saved with the run.
+    # These are written only when the run ends, so reload the run now.
     loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 

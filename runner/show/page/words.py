@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 
 MOST_GOODS = 3  # maximum number of goods that get a summary line
 MOST_NUMBERS_EACH = 6  # longer vectors are omitted from the summary
-# Maximum number of link values sent to a browser. Longer series are subsampled.
+# The maximum number of recorded link loads or prices sent to a browser. Longer series are subsampled.
 MOST_NUMBERS = 200_000
-_MOST_ROWS = 500  # the most agents that the page lists in the outcome table
+_MOST_ROWS = 500  # The maximum number of agents that the page lists in the outcome table.
 
 
 def verdict(result: Result, legend: Legend) -> dict[str, Any]:
@@ -130,7 +130,8 @@ def _common(quantity: Quantity, legend: Legend) -> str:
         return ""
     said = []
     for k in range(count):
-        low, high = min(own[k] for own in rows) + 0.0, max(own[k] for own in rows) + 0.0  # no "-0"
+        # Adding 0.0 turns a negative zero into zero, so that "-0" is never displayed.
+        low, high = min(own[k] for own in rows) + 0.0, max(own[k] for own in rows) + 0.0
         span = f"{low:.4g}" if f"{low:.4g}" == f"{high:.4g}" else f"{low:.4g} to {high:.4g}"
         said.append(f"{span} ({called(quantity.each, k, legend)})" if count > 1 else span)
     label = quantity.title.lower() if quantity.name == "norm" else quantity.key
