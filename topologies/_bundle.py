@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 _MAX_DATA_BYTES = 64 * 2**20
-# The user's files must not have these names. They are copied into run directories, containers and workers'
-# folders, where vicinal writes its own files under these names.
+# File names that the user's files must not have. Those files are copied into run directories, containers and
+# workers' folders, where vicinal writes its own files under these names.
 _RESERVED = re.compile(
     r"(meta|resolved|result|failed|live|view|scenario|recorder|observer|part|agent-.*|host-\d+)\.json"
     r"|scenario\.toml|(accounts|events)\.jsonl|telemetry(\.parquet)?|convergence\.png|said"
@@ -88,8 +88,9 @@ def collect(names: Iterable[str], folder: Path, include: Iterable[str] = ()) -> 
 
 
 def _expand(entry: str, roots: list[Path]) -> Iterator[tuple[Path, Path]]:
-    """Yield (root, file) for each file covered by one entry of the scenario's ``include`` list. The entry
-    names a file or a folder, and is taken from the first of ``roots`` that has it.
+    """Yield (root, file) for each file covered by one entry of the scenario's ``include`` list.
+
+    The entry names a file or a folder. The folders ``roots`` are searched for it in order.
     """
     relative, got = Path(entry), f"got {shown(entry)}"
     if relative.is_absolute() or ".." in relative.parts or not relative.parts:
@@ -150,7 +151,9 @@ def _locate(module: str, folder: Path) -> tuple[Path, Path] | None:
 
 @functools.lru_cache(maxsize=256)
 def _scan(source: bytes, package: str) -> tuple[list[str], list[str]]:
-    """Return the modules that a source file may import, and its strings that may be relative paths."""
+    """Return the modules that a source file may import, and its string literals that may be
+    relative paths.
+    """
     imports: list[str] = []
     strings: set[str] = set()
     try:

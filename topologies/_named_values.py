@@ -76,9 +76,11 @@ class NamedValues:
         return matched
 
     def match_declared(self, section: dict[str, Any], key: str) -> dict[str, list[Any]]:
-        """Return each agent's values in the order of the names that the scenario lists in ``section[key]``.
-        If it lists none, use the order of the table's columns. The column names are then stored in
-        ``section[key]``, if that is unset or equals their number.
+        """Return each agent's values as a list, ordered by the names that the scenario lists in
+        ``section[key]``.
+
+        Without such a list, the table's column order is used. The column names are then stored in
+        ``section[key]``, provided that this key is unset or holds the number of columns.
         """
         declared = section.get(key)
         if isinstance(declared, list | tuple | dict):

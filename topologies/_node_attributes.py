@@ -64,8 +64,9 @@ def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, 
 
 
 def _fits(model: type[BaseModel], names: frozenset[str]) -> bool:
-    """Return whether a node's attribute names include every required field of the pydantic model, and at
-    least one of its fields other than ``family``.
+    """Return whether a graph node has the attributes needed to fill in the pydantic model.
+
+    It needs every required field, and at least one field other than ``family``.
     """
     fields = keys_of(model)
     required = {key for key, info in fields.items() if info.is_required()}

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 # This maps each ``module:name`` reference to a snapshot of the files that it was last imported from.
 _imported: dict[str, Bundle] = {}
-# This holds the contents of each file at its last import. It detects edits to a module that several
-# ``module:name`` references share.
+# The contents of each user file at its last import. They are kept per file, to detect edits to a module that
+# several ``module:name`` references share.
 _contents: dict[Path, bytes] = {}
 # This holds the modification times of data files that the user's code mentions. Files outside the scenario's
 # `include` list may be large, so edits are detected by time and not by content.
@@ -114,7 +114,8 @@ def _reload(name: str, modules: dict[str, ModuleType]) -> None:
         del sys.modules[key]
         parent, _, child = key.rpartition(".")
         if getattr(sys.modules.get(parent), child, None) is module:
-            # Remove the attribute too. Otherwise `from parent import child` would not import the child again.
+            # Also remove the module from its parent package's attributes. Otherwise `from parent import
+            # child` would not import it again.
             delattr(sys.modules[parent], child)
     plugins.family.cache_clear()
     plugins.environment.cache_clear()

@@ -90,8 +90,8 @@ def describe_default_draw(
         f"values that the scenario does not give were drawn at random (seed {spec.seed}); "
         f"set {kind.agent_table} or utilities.file"
     )
-    # Detect random values by rebuilding them with other seeds. Try two, because one may give the same values
-    # by chance.
+    # Find out whether the agents' values are random by rebuilding them with other seeds. Try two seeds,
+    # because one may give the same values by chance.
     try:
         others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
         drawn = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)

@@ -72,8 +72,10 @@ def _make_optional(definition: dict[str, Any], key: str) -> None:
 
 
 def _loosen_unions(node: Any) -> Any:
-    """Replace ``oneOf`` with ``anyOf`` throughout a JSON schema. A section that omits the key that selects
-    its variant can match several variants, which ``oneOf`` would reject.
+    """Replace ``oneOf`` with ``anyOf`` throughout a JSON schema, so that a section may match several
+    variants.
+
+    That happens when the section omits the key that selects its variant.
     """
     if isinstance(node, dict):
         return {

@@ -43,15 +43,18 @@ def match_parameters(rows: Rows, known: Collection[str], notes: list[str]) -> No
 
 
 def keep_values(rows: Rows, declared: Collection[str], notes: list[str], *, scores: bool) -> None:
-    """Remove columns of identifiers and remarks from ``rows`` in place. If ``scores`` is true, also remove
-    columns that hold the sum or mean of the others. Columns named in ``declared`` are always kept.
+    """Remove the columns of a user's table that hold identifiers or remarks instead of agents' values.
+
+    This modifies ``rows`` in place. If ``scores`` is true, columns that hold the sum or mean of the others
+    are removed too. Columns named in ``declared`` are always kept.
     """
     columns, wanted = _columns(rows), set(map(fold, declared))
     numeric = [
         n for n in columns if not (_is_text(rows, n) or REMARK.fullmatch(n) or IDENTIFIER.fullmatch(n))
     ]
     others = [n for n in columns if n not in numeric and fold(n) not in wanted]
-    # Without numeric columns, the values must be words such as link names, so drop only remarks.
+    # In a table without numeric columns, the agents' values must be words such as link names. Keep text
+    # columns in that case, and drop only remarks.
     if not numeric:
         others = [n for n in others if REMARK.fullmatch(n)]
     if scores:
@@ -71,8 +74,9 @@ def _is_text(rows: Rows, name: str) -> bool:
 
 
 def _is_summary(rows: Rows, name: str, numeric: Sequence[str]) -> bool:
-    """Return whether a column has a name such as "total" or "mean", and in every row is within 5% of the sum
-    or the mean of the other numeric columns.
+    """Return whether a table column only summarises the other numeric columns.
+
+    Such a column has a name like "total" or "mean", and in every row is within 5% of their sum or mean.
     """
     parts = [other for other in numeric if not SUMMARY.fullmatch(other)]
     if name in parts or not all(isinstance(row.get(n), int | float) for row in rows for n in numeric):

@@ -112,7 +112,7 @@ def _parse(cell: str, point: str) -> Any:
         return int(cell) if cell.lstrip("+-").isdecimal() else amount(cell, point)
     if not (cell.startswith("[") and cell.endswith("]")):
         return cell
-    # With decimal commas, [1,5] could hold one number or two.
+    # If the file uses decimal commas, a list such as [1,5] is ambiguous: it could hold one number or two.
     if point == "," and "," in cell.replace(", ", ""):
         raise ValueError(cell)
     try:

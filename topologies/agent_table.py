@@ -177,8 +177,8 @@ def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
 
 
 def _keep_labels(value: Any) -> Any:
-    """Convert a value to built-in numbers, lists and dicts. Unlike in ``plain``, a pandas Series with a
-    labelled index becomes a dict and not a list.
+    """Convert a value to built-in numbers, lists and dicts. A pandas Series with a labelled index becomes a
+    dict, so that its labels are kept.
     """
     if isinstance(value, Mapping):
         return {str(name): _keep_labels(item) for name, item in value.items()}
@@ -201,8 +201,8 @@ def _missing(value: Any) -> bool:
 
 
 def _whole(name: Any) -> Any:
-    """Undo a data frame's conversion of a graph node's name: turn a float such as 2.0 back into an integer,
-    and a list back into a tuple.
+    """Restore a graph node's name after a data frame changed its type. A float such as 2.0 becomes an integer
+    again, and a list becomes a tuple.
     """
     if isinstance(name, list):
         return tuple(name)

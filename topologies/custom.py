@@ -45,8 +45,9 @@ def _skipping_imports() -> Iterator[list[str]]:
 
 
 def inside(curvature: float, eta: float) -> bool:
-    """Return whether a utility's curvature lies strictly between 1/eta and eta. Its reciprocal is tested too,
-    because rounding can put that outside the range.
+    """Return whether a utility's curvature lies strictly between 1/eta and the curvature bound eta.
+
+    The reciprocal of the curvature must do so too, because rounding can put it outside the range.
     """
     return 1 / eta < curvature < eta and 1 / eta < 1 / curvature < eta
 
@@ -61,8 +62,10 @@ def rule(eta: float) -> str:
 def utilities(
     section: CustomFamily, arguments: Mapping[str, Mapping[str, Any]], goods: int, eta: float, folder: Path
 ) -> dict[str, dict[str, Any]]:
-    """Check that the user's utility class works with each agent's arguments. Return each agent's utility as
-    ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
+    """Check that the user's utility class works with each agent's arguments, and return each agent's utility
+    as plain data.
+
+    The format is ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
 
     Args:
         section: the section that names the class.

@@ -65,21 +65,31 @@ Argument = Annotated[
 
 
 class Quadratic(Section):
-    """v(x) = sum over goods of theta x^2 + sigma x, for one agent."""
+    """The parameters of one agent's quadratic utility.
+
+    The utility is the sum over goods of theta x^2 + sigma x, where x is the amount of the good.
+    """
 
     theta: PerGood = Field(description=NUMBERS)
     sigma: PerGood = Field(description=NUMBERS)
 
 
 class QuadraticForm(Section):
-    """v(x) = x'Hx/2 + sigma'x, for one agent."""
+    """The parameters of one agent's quadratic utility with interactions between goods.
+
+    The utility is x'Hx/2 + sigma'x, where x holds the amounts of the goods and H is ``hessian``.
+    """
 
     hessian: Matrix = Field(description="a list of K lists of K finite numbers")
     sigma: PerGood = Field(description=NUMBERS)
 
 
 class LogCosh(Section):
-    """v(x) = sum over goods of sigma x - low x^2/2 - (high - low) width^2 log cosh((x - centre)/width)."""
+    """The parameters of one agent's log-cosh utility, whose curvature peaks at the amount ``centre``.
+
+    The utility is the sum over goods of sigma x - low x^2/2 - (high - low) width^2 log cosh((x -
+    centre)/width), where x is the amount of the good.
+    """
 
     low: PerGood = Field(description=_POSITIVE)
     high: PerGood = Field(description=_POSITIVE)
@@ -121,7 +131,9 @@ class QuadraticFamily(UtilityFamily):
 
 
 class QuadraticFormFamily(UtilityFamily):
-    """Quadratic utilities that couple the goods. ``curvature`` gives each agent's K eigenvalues of -H."""
+    """Quadratic utilities with interactions between goods. ``curvature`` gives the eigenvalues of each
+    agent's negated Hessian.
+    """
 
     drawn = ("curvature", "sigma")
     family: Literal["quadratic-form"] = Field(description='"quadratic-form"')

@@ -56,7 +56,7 @@ _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link f
 
 
 class Crash(Section):
-    """A crash: agents are killed, and restart from their stores unless ``down`` is "forever"."""
+    """A crash: agents are killed, and restart from their saved state unless ``down`` is "forever"."""
 
     kind: Literal["crash"] = Field(description=_KINDS)
     at: At
@@ -73,7 +73,7 @@ class Crash(Section):
 
 
 class Amnesia(Section):
-    """A crash with state loss: agents are killed, and restart with empty stores."""
+    """A crash with state loss: agents are killed, and restart without their saved state."""
 
     kind: Literal["amnesia"] = Field(description=_KINDS)
     at: At

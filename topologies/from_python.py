@@ -35,8 +35,8 @@ if TYPE_CHECKING:
     from collections.abc import Hashable
 
 
-# The path that error messages show for a scenario built in Python. Its parent is the working directory, where
-# modules and files are looked up.
+# The placeholder path that error messages show for a scenario built in Python. It lies in the working
+# directory, so the scenario's modules and files are looked up there.
 PLACE = Path("run(...)")
 BROUGHT = ("utilities", "capacities", "environment", "mechanism")
 MOST_LINES = 5  # At most this many errors are reported for one table of per-agent data.
@@ -83,7 +83,7 @@ def load(
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
             if (
                 kind is not None and "capacities" in shared
-            ):  # keep a Series' labels only here, as they may be invalid link ids
+            ):  # a Series' labels may name goods, but could be invalid as link ids
                 shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
                 # The `capacities` argument would overwrite environment keys that also assign agents to
@@ -107,7 +107,7 @@ def load(
         elif kind is not None and path == PLACE:
             drawn = lacks_utilities(data, kind)
     if capacities is not None or utilities is not None:
-        apply(data, overrides)  # overrides take precedence over the other arguments
+        apply(data, overrides)  # the `dotted.key=value` overrides take precedence over the other arguments
     text = text or json.dumps(data, indent=2, default=str)
     try:
         loaded = resolve(path, text, data, {**origin, **table.places}, seed)
@@ -134,8 +134,8 @@ def load(
 
 
 def _convert(source: Any, notes: list[str]) -> Any:
-    """Return ``source`` unchanged if it is a scenario or names one. Otherwise it describes a graph, as a file
-    or a Python object, so convert it to networkx.
+    """Convert ``source`` to a networkx graph if it is a graph file or a graph-like Python object. Return a
+    scenario, or the name of one, unchanged.
     """
     if isinstance(source, str | Path):
         if not _is_graph_file(Path(source)):

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 # Random generators try this many consecutive seeds to find a connected graph. At the connectivity threshold
 # about one graph in three is connected, so a failure means that the parameters are far below that threshold.
 TRIES = 200
-# Reject an Erdos-Renyi graph at once if its expected number of isolated agents exceeds this. At this value,
-# the chance of a connected graph is only about exp(-20).
+# An Erdos-Renyi graph is rejected without sampling if its expected number of isolated agents exceeds this
+# limit. At the limit, the chance of a connected graph is only about exp(-20).
 HOPELESS = 20.0
 _MOST_EDGES = 10_000_000
 
@@ -88,7 +88,9 @@ class RandomTree(GraphGenerator):
 
 
 class ErdosRenyi(GraphGenerator):
-    """Every pair is an edge with probability ``p``; seeds are tried upwards until it is connected."""
+    """A random graph in which each pair of agents is linked with probability ``p``. Consecutive seeds are
+    tried until the graph is connected.
+    """
 
     generator: Literal["erdos-renyi"]
     agents: FewAgents
@@ -107,7 +109,9 @@ class ErdosRenyi(GraphGenerator):
 
 
 class SmallWorld(GraphGenerator):
-    """Watts-Strogatz: a ring of ``neighbours`` nearest agents, each edge rewired with probability ``p``."""
+    """A Watts-Strogatz graph. Each agent on a ring is linked to its ``neighbours`` nearest agents, and each
+    edge is then rewired with probability ``p``.
+    """
 
     generator: Literal["small-world"]
     agents: Agents
@@ -140,7 +144,9 @@ class ScaleFree(GraphGenerator):
 
 
 class RandomRegular(GraphGenerator):
-    """Every agent has exactly ``degree`` neighbours, drawn at random; seeds are tried until connected."""
+    """A random graph in which every agent has exactly ``degree`` neighbours. Consecutive seeds are tried
+    until the graph is connected.
+    """
 
     generator: Literal["random-regular"]
     agents: Agents
@@ -226,7 +232,8 @@ class DirectedRing(GraphGenerator):
         if self.chords > most:
             raise _wrong("chords", self.chords, f"at most {most} with agents = {n}")
         graph = nx.cycle_graph(n, create_using=nx.DiGraph)
-        # A chord from i goes to one of i+2 .. i+n-1, which excludes self-loops and the cycle's own edges.
+        # An extra edge (chord) ends at least two positions further along the ring, so that it is neither a
+        # self-loop nor one of the ring's own edges.
         for chord in sorted(np.random.default_rng(seed).choice(most, self.chords, replace=False).tolist()):
             i, step = divmod(chord, n - 2)
             graph.add_edge(i, (i + 2 + step) % n)

@@ -226,8 +226,8 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
 
 
 def holds_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
-    """Return whether the field of ``model`` at the path ``keys`` holds named parameters for each agent, as
-    opposed to a number or a list.
+    """Return whether a scenario field expects named parameters for each agent, as opposed to a number or a
+    list. ``keys`` is the field's path within the pydantic ``model``.
     """
     return bool(_table_models(model, keys))
 

@@ -59,7 +59,8 @@ def _problems(
     leaving = leavers(events)
     goes_on = spec.recovery.on_down == "continue"
     if (goes_on or leaving) and directed:
-        # Removing an agent can break strong connectivity, and the other agents could not detect that.
+        # Refuse to remove agents from a directed graph. A removal can break strong connectivity, and the
+        # other agents could not detect that.
         yield Problem(
             "topology.directed",
             "got true",
@@ -70,7 +71,8 @@ def _problems(
         expected = f"no leave or permanent crash, because mechanism.name = {shown(spec.mechanism.name)}"
         yield Problem("faults.event", f"{next(iter(leaving))} is removed permanently", expected)
     if goes_on and "silence" not in can:
-        # A silent agent may be disconnected rather than dead, and may still be using its allocation.
+        # This mechanism must wait for an unresponsive agent, which may only be disconnected and still be
+        # using its allocation.
         instead = "; agents may leave permanently" if "leave" in can else ""
         yield Problem(
             "recovery.on_down",

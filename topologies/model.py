@@ -58,7 +58,7 @@ class GraphFile(FromFile):
 
 
 class FromLinks(Section):
-    """A communication graph derived from the links, which connects the agents that share a link."""
+    """A communication graph that connects the agents who use the same network link in the environment."""
 
     links: Literal["hub", "ring", "complete"] = Field(description='"hub", "ring" or "complete"')
 
@@ -114,8 +114,10 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
 
 
 def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the scenario data with a missing ``mechanism.name`` set to the environment's default mechanism.
-    If the named mechanism takes only generic private inputs, fill in a missing ``environment.kind`` instead.
+    """Return the scenario data with the default mechanism or environment filled in.
+
+    A missing ``mechanism.name`` becomes the environment's default mechanism. If the named mechanism takes
+    only generic private inputs, a missing ``environment.kind`` is filled in instead.
     """
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
     if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):

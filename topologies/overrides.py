@@ -48,7 +48,9 @@ def apply(data: dict[str, Any], overrides: Overrides) -> Origin:
 
 
 def _each(overrides: Overrides) -> Iterator[tuple[str, Any, str]]:
-    """Yield each override's dotted key, its value, and a description for error messages."""
+    """For each overridden scenario setting, yield its dotted key, its new value, and a description for error
+    messages.
+    """
     if isinstance(overrides, Mapping):
         for key, value in overrides.items():
             if not isinstance(key, str):

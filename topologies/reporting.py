@@ -32,10 +32,10 @@ GENERATORS: dict[str, type[BaseModel]] = {
 }
 
 EMPTY: Mapping[str, Any] = {}
-# In these scenario sections, the value of the given key selects the model that validates the section.
+# This maps a scenario section to the key whose value selects the section's pydantic model.
 PICKED = {"environment": "kind", "mechanism": "name"}
-# If the user sets a whole section to a string, as in topology = "ring", the error suggests this key of the
-# section.
+# The main key of each scenario section. An error message suggests this key if the user sets the whole section
+# to a string, as in topology = "ring".
 _MAIN_KEYS = PICKED | {
     "topology": "generator",
     "utilities": "family",
@@ -193,8 +193,9 @@ def dotted_keys() -> list[str]:
 
 
 def _field(keys: Keys, model: type[BaseModel] | None) -> FieldInfo | None:
-    """Return the field of ``model`` that an error's key path refers to: the last of ``keys`` that is a field
-    name. Return None if there is no such key.
+    """Return the field of the pydantic ``model`` that a validation error refers to, or None.
+
+    This is the last entry of the error's path ``keys`` that is a field name.
     """
     fields = {} if model is None else keys_of(model)
     return next((fields[str(key)] for key in reversed(keys) if key in fields), None)

@@ -180,8 +180,8 @@ class LoadedScenario:
         return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
 
     def _why_indivisible(self) -> str | None:
-        """Return why the capacity cannot be scaled to the agents that are present, as ``recovery.capacity =
-        "members"`` requests. Return None if it can.
+        """Return the reason why this scenario does not support ``recovery.capacity = "members"``, or None if
+        the setting is supported. The setting scales the capacity to the agents that are present.
         """
         reason = self.environment.why_indivisible(self.game())
         if reason is None and self.spec.synchrony.mode == "free":

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 Specs = dict[str, dict[str, Any]]
 
-# The simulations in Sinha's thesis use this curvature bound eta. It sets the default ranges of random
-# utilities if the scenario gives no eta.
+# The curvature bound that sets the ranges of random utilities if the scenario gives no ``eta``. The value
+# comes from the simulations in Sinha's thesis.
 _THESIS_ETA = 25.0
 
 
@@ -309,8 +309,8 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
 
 
 def rotated(curvature: Any, normals: Any) -> list[list[float]]:
-    """Return a K x K Hessian whose eigenvalues are the K entries of ``-curvature``. Its eigenvectors are the
-    orthonormalised rows of the matrix ``normals``.
+    """Return a Hessian with the eigenvalues ``-curvature``. Its eigenvectors are the orthonormalised rows of
+    the square matrix ``normals``.
 
     The rows of ``normals`` are orthonormalised by Gram-Schmidt. The result is exactly symmetric and does not
     depend on a linear algebra library.

@@ -54,8 +54,9 @@ def fold_header(name: str) -> str:
 
 
 def index_folded(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Build a dict from (name, value) pairs, with names normalised by ``fold`` to ignore case and accents.
-    Omit a normalised name that would have several different values.
+    """Build a dict from (name, value) pairs, for lookups that ignore case and accents.
+
+    Names are normalised by ``fold``. A normalised name with several different values is omitted.
     """
     found: dict[str, set[str]] = {}
     for name, value in pairs:
@@ -148,8 +149,8 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
         return [], [], separator
     data = next((k for k in wide if any(map(_marks, rows[k][1]))), 0)
     widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
-    # A first row that starts with an empty cell is the header of a table with an unnamed index column, even
-    # though it has fewer filled cells than later rows.
+    # Accept a first row that starts with an empty cell as the header, although later rows have more filled
+    # cells. The empty cell belongs to an unnamed index column.
     if not rows[wide[0]][1][0]:
         widest = wide[0]
     start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), widest)

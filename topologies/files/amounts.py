@@ -30,8 +30,9 @@ def _normalise(text: str) -> str:
 
 
 def _marks(text: str) -> str:
-    """Return the decimal marks under which the text is a valid number: ".", ",", both as ".,", or "" if it is
-    not a number.
+    """Return the decimal marks with which the text can be read as a number.
+
+    The result is "." or "," if only one works, ".," if both work, and "" if the text is not a number.
     """
     text = _normalise(text)
     return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))

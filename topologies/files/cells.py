@@ -70,8 +70,8 @@ def _separator(lines: Sequence[str], *, blanks: bool) -> str:
     found = {mark: sum(mark in head for head in heads) for mark in "\t;|,"}
     best = max(found, key=lambda mark: found[mark])
     if not blanks and found[best] > 1 and not any(best not in head for head in heads[-found[best] :]):
-        # The lines with this separator are all at the end, so they form a table even if the title above it is
-        # longer.
+        # Accept this separator even if most lines lack it. The lines that contain it are all at the end of
+        # the file, so they form a table below a title.
         return best
     # In a space-separated list, treat tabs as spaces, so that two tabs do not create an empty cell.
     return best if 2 * found[best] > len(heads) and (best != "\t" or not blanks) else " "

@@ -63,7 +63,8 @@ def columns_of(rows: Rows) -> Columns:
             if one in heads and other in heads:
                 a, b = heads.index(one), heads.index(other)
                 below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
-                # If the two words recur in later rows, they are node names and this row is not a header.
+                # Accept this row as the header only if its two endpoint headings do not recur in later rows.
+                # Words that recur are node names.
                 if not below & {cells[a], cells[b]}:
                     return _named(k, _merge_headers(rows, k, a, b), a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)

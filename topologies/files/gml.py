@@ -91,8 +91,9 @@ def _line(text: str, match: re.Match[str]) -> int:
 
 
 def _one(table: Any, key: str) -> str | None:
-    """Return the value of ``key`` in a parsed GML block, ignoring nested blocks. Return the last value if the
-    key is repeated, and None if it has none.
+    """Return the value of ``key`` in a parsed GML block, or None if there is none.
+
+    Nested blocks are ignored. If the key is repeated, its last value is returned.
     """
     values = table.get(key, []) if isinstance(table, dict) else []
     return next((value for value in reversed(values) if isinstance(value, str)), None)

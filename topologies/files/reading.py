@@ -137,7 +137,7 @@ def _declared(data: bytes) -> str | None:
         Unreadable: if Python does not know it.
     """
     match = _DECLARED.match(data)
-    # Ignore a declared encoding of UTF-16. The declaration was just matched as ASCII, so it must be wrong.
+    # Ignore a declaration that the file is UTF-16. It must be wrong, because it was readable as ASCII.
     if match is None or match[1].lower().startswith(b"utf-16"):
         return None
     try:

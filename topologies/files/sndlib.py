@@ -39,6 +39,7 @@ def read(text: str) -> GraphData:
         elif section == "NODES":
             sheet.add(line.split()[0])
         elif section in ("LINKS", "DEMANDS"):
+            # Parse one link or one traffic demand. SNDlib writes them in these formats:
             # LINKS: id ( source target ) installed cost cost cost ( {capacity cost}* )
             # DEMANDS: id ( source target ) routing unit, value, longest path
             match _WORD.findall(line):

@@ -171,7 +171,8 @@ def _named(rows: Rows) -> int | None:
     if len(rows) > 2 * len(columns) + _MORE:  # too many rows for a matrix
         return None
     named = {cell for cell in columns if cell}
-    # A first column of integers may just be the row numbers of a saved data frame.
+    # An empty top-left cell suggests an adjacency matrix, unless the first column holds integers. Those may
+    # just be the row numbers of a saved data frame.
     indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])
     if not corner and not indexed and len(named) > 1 and not any(map(NUMBER.match, named)):
         return first
