@@ -1,4 +1,5 @@
-"""Measure decisions per second for 31 voters over a broker, compared with plain neighbour exchange.
+"""Measure how many decisions per second 31 voters make over a broker. The baseline is agents that only send
+vectors to their neighbours.
 
 python -m benchmarks.apex [--rounds R] [--repeats K]
 """
@@ -48,13 +49,13 @@ def measure(rounds: int, lag: int | None) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Measure plain neighbour exchange and voting alternately, and print the median speeds."""
+    """Alternately time voting and the baseline of sending vectors to neighbours. Print the median speeds."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=1500)
     parser.add_argument("--repeats", type=int, default=3)
     chosen = parser.parse_args()
-    # The tree has depth 4, so a vote needs 8 rounds to go up and down. Allowing that lag gives one decision
-    # per message round.
+    # A vote needs 8 rounds to travel up and down the tree of depth 4. With a lag of 8 rounds, successive
+    # votes overlap and one decision completes in every round.
     runs = [(measure(chosen.rounds, None), measure(chosen.rounds, 8)) for _ in range(chosen.repeats)]
     exchange, vote = ([statistics.median(one[k][m] for one in runs) for m in (0, 1)] for k in (0, 1))
     print(

@@ -1,4 +1,5 @@
-"""Measure the effect of real faults on 31 processes and a broker, using signals and a proxy.
+"""Measure how a run with 31 agent processes and a broker copes with real faults. The faults are injected with
+process signals and a network proxy.
 
     python -m benchmarks.chaos --what kill10|killall|broker|loss|flood|amnesia|partition|down|all
         [--repeats K]

@@ -257,8 +257,8 @@ def main() -> None:
         for graph in chosen.graphs:
             for percent, expected in SPEC[primitive].get(graph, {}).items():
                 work = expected * sizes[graph]
-                # Sample fewer patterns of message loss in expensive cases. The round counts of the averaging
-                # algorithms vary little between patterns.
+                # Sample fewer patterns of message loss in expensive cases. A small sample is enough for the
+                # averaging algorithms, whose round counts vary little between patterns.
                 draws = chosen.draws if work < 1e6 else max(chosen.draws // 10, 1)
                 row = cell(primitive, graph, percent, expected, draws, work < 1e6 or not chosen.quick)
                 print(row, flush=True)

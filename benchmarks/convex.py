@@ -132,7 +132,7 @@ def random(arguments):
         environment, power, money = instances.sample(seed)
         best = solve_centrally(environment)
         overload = 0.0 if math.isfinite(best) else solve_centrally(environment, overload=True)
-        if math.isinf(overload):  # a device is infeasible on its own
+        if math.isinf(overload):  # some device cannot meet its own constraints
             try:
                 load(instances.scenario(instances.in_units(environment, power, money)))
             except ScenarioError:

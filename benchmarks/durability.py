@@ -1,4 +1,4 @@
-"""Measure the rounds per second of neighbour exchange for each value of ``recovery.durable``.
+"""Measure how much saving agents' state to disk slows a run, for each value of ``recovery.durable``.
 
     python -m benchmarks.durability [--repeats K] [--graph tree|er] [--hosts H] [--connections agent|host]
 

@@ -1,5 +1,7 @@
-"""Find the random dynamic games for which the solver misses its tolerance with the setting ``unexpected =
-"keep"``, and retry them with ``unexpected = "solved"``.
+"""Compare two settings of the dynamic game solver on random games.
+
+Games for which the solver misses its tolerance with ``unexpected = "keep"`` are retried with ``unexpected =
+"solved"``.
 """
 
 import sys

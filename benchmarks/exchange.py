@@ -27,7 +27,9 @@ class Exchanged:
 
 
 def exchange(part: AgentConfig, resume: None = None) -> Generator[Say, Heard, Exchanged]:
-    """Average with the neighbours for ``part.contract["rounds"]`` rounds."""
+    """Repeatedly average this agent's vector with its neighbours' vectors, for the configured number of
+    rounds.
+    """
     x = np.full(NUMBERS, float(len(part.agent)))
     for _ in range(part.contract["rounds"]):
         heard = yield Say(x, kind="exchange", accepts=_accepts)

@@ -123,7 +123,7 @@ async def flooded(seconds: float) -> dict[str, Any]:
     undisturbed one.
     """
     trial = await exchange(TRIAL, False)
-    # Add a third to the estimated rounds, because machine speed drifts and start-up is slow.
+    # Run a third more rounds than estimated, to allow for slow start-up and drifting machine speed.
     rounds = FIRST + int(1.33 * seconds * (TRIAL - FIRST) / trial["seconds"])
     calm, hit = await exchange(rounds, False), await exchange(rounds, True)
     return {

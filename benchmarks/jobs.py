@@ -17,7 +17,7 @@ SCENARIO = "binary-tree-31"
 AGENTS = [f"a{k:02}" for k in range(31)]
 # This tolerance makes the scenario take about four times as many rounds, which leaves time for faults.
 LONGER = ("stopping.tolerance=1e-12",)
-# These settings take 6953 rounds, enough to kill the broker three times.
+# Settings that lengthen the run to 6953 rounds, which leaves time to kill the broker three times.
 LONGEST = ("mechanism.parameters=eta", "stopping.tolerance=1e-9")
 # No plots are needed, so recording is turned off.
 PLAIN = ("record.every=0",)
@@ -141,7 +141,7 @@ def ignore(*_: Any) -> None:
 
 
 def events(*tables: Mapping[str, Any]) -> str:
-    """Format fault events as an override of ``faults.event``."""
+    """Format a list of faults as a scenario setting, ``faults.event=...``."""
     return "faults.event=[" + ",".join(_inline(table) for table in tables) + "]"
 
 

@@ -21,8 +21,9 @@ from pathlib import Path
 from typing import Any, Self
 
 NETWORK = "10.77.0"
-_TUN, _SET, _PACKETS = "/dev/net/tun", 0x400454CA, 0x0001 | 0x1000  # TUNSETIFF; IFF_TUN, IFF_NO_PI
-_MTU = 60_000  # large packets, because Python forwards each one
+# The TUN device, the ioctl that configures it (TUNSETIFF), and its flags (IFF_TUN and IFF_NO_PI).
+_TUN, _SET, _PACKETS = "/dev/net/tun", 0x400454CA, 0x0001 | 0x1000
+_MTU = 60_000  # the maximum packet size; large, because forwarding each packet in Python is slow
 _AT_MOST = "600"  # seconds that a program may run
 BIN = Path(sys.executable).parent
 

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 STEPS = 5
-# The utility weights for runs to convergence. Their range is narrow, because the linear mechanism assumes
-# that every agent's optimal amount is above its minimum demand (assumption A2).
+# The weights of the agents' utility functions in complete runs. They are close together so that every agent's
+# optimal allocation exceeds its minimum demand, as the linear mechanism assumes.
 VALUATIONS = "[environment.valuations]\nw = { uniform = [3.0, 5.0] }\n"
 
 
@@ -56,8 +56,10 @@ def scenario(
 def measure(
     mechanism: str, agents: int, pattern: str, exchange: str
 ) -> tuple[int, int, int, dict[str, float]]:
-    """Run ``STEPS`` iterations on one link. Return the rounds per exchange of demands and prices, the counts
-    of messages and of floats sent in those exchanges, and the allocations.
+    """Run ``STEPS`` iterations on one link, and measure the cost of sharing demands and prices.
+
+    Return the rounds per exchange, the numbers of messages and of floats sent in the exchanges, and the
+    allocations.
     """
     words = numbers = 0
 

@@ -33,8 +33,8 @@ BUNDLED = (
     *("network-corn-5", "network-abilene-18", "network-nsfnet-24"),
     *("network-multicast-9", "network-wireless-8", "network-microgrid-7"),
 )
-# Stop each run after 12 iterations. The tolerance is unreachable, so all 12 run, most of them far from
-# convergence.
+# Settings that make every run take exactly 12 iterations, by using an unreachable tolerance. Most of those
+# iterations are far from convergence.
 CUT = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "record.every=0")
 RANDOM = tuple(
     f"{mechanism}, {graph}"
@@ -95,7 +95,7 @@ def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
 
 
 def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
-    """Run once under random faults and add the measurements to ``row``.
+    """Run a scenario once under random faults, and add its measurements to the totals in ``row``.
 
     Raises:
         AssertionError: if the results differ from lockstep.
@@ -105,8 +105,8 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     contracts = {i: contract_of(i, rules, part.utility) for i, part in parts.items()}
     worlds: list[Network] = []
     ledger = CapacityInUse(contracts, lambda: worlds[0].agents if worlds else {})
-    # Make one agent lose its state early in the run. That restarts the computation, which is impossible once
-    # some agents have finished.
+    # Make one agent lose its state, which restarts the computation. Do so early in the run, because a restart
+    # is impossible once some agents have finished.
     forgets = random.Random(seed).choice(sorted(parts))
     amnesia = {"kind": "amnesia", "at": 1.0, "agents": [forgets], "down": 0.5}
     faults = {**MESSAGES, "seed": seed, "storm": STORM, "event": [amnesia]}

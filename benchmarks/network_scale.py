@@ -49,7 +49,7 @@ def scenario(flows: int, rule: str) -> str:
 
 
 def main() -> None:
-    """Run each number of flows and print one line for it."""
+    """Run the benchmark for each requested number of flows, and print one line of measurements per run."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("flows", nargs="*", type=int, default=[50, 100, 200, 500])
     parser.add_argument("--rule", choices=("observed", "proof"), default="observed")

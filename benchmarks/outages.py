@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 RATIO = "consensus-ratio-tree-31"
-# The subtree under a01, which is half of the tree.
+# The agents that the network partition cuts off: a01 and its descendants, half of the tree.
 HALF = [f"a{k:02}" for k in (1, 3, 4, 7, 8, 9, 10, 15, 16, 17, 18, 19, 20, 21, 22)]
 # Settings that make the run take hours, for experiments that cancel it.
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
@@ -66,7 +66,7 @@ def _clocks() -> Iterator[dict[str, float]]:
     real_init, real_begin = faults.Chaos.__init__, faults.Chaos.begin
 
     def init(self: Any, *how: Any) -> None:
-        # This is nearly the start of the launch: only the creation of directories comes earlier.
+        # Take this as the launch time. Only the creation of directories comes earlier.
         clocks["launched"] = time.monotonic()
         real_init(self, *how)
 

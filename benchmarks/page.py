@@ -36,7 +36,7 @@ from vicinal.runner.record import parquet as record
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-# Parameters so conservative that binary-tree-31 would take hours.
+# Settings that slow the scenario binary-tree-31 down to hours, so that it outlasts the measurements.
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
 OFF, READER, BROWSER = "no page", "page, its events read", "page, drawn by Chromium"
 # Seconds to wait before measuring, after the page has started or stopped.
@@ -223,8 +223,8 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
             part: statistics.median(phase.cpu[part] / (phase.end - phase.begin) for phase in own)
             for part in ("server", "browser")
         }
-        # Compare each interval with the no-page interval of the same cycle, which had similar background
-        # load.
+        # Compare each measurement with the one taken without a web page in the same cycle, because the two
+        # had similar background load.
         ratios = [b / a for a, b in zip(rates[OFF], rates[kind], strict=True)]
         line = f"  {kind:26} {median:7.1f} rounds/s ({100 * (median / base - 1):+.1f} %, "
         line += f"median of pairs {100 * (statistics.median(ratios) - 1):+.1f} %)"

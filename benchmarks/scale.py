@@ -131,8 +131,8 @@ def over_broker(sizes: list[int], tree: str) -> None:
             result,
             cost / (before or cost),
             f"{host_kib / 1024:.0f}",
-            # Omit the memory per agent in small runs, where pages that forked processes share, and so count
-            # twice, make it meaningless.
+            # Omit the memory per agent in small runs. There the figure is meaningless, because pages shared
+            # between forked processes are counted twice.
             f"{(host_kib - len(hosts) * fork_server) / n:.1f}" if n >= 1000 else "-",
             f"{sum(usage.peak[p] for p in servers) / 1024:.0f}",
             f"{sum(usage.cpu[p] for p in hosts):.1f}",

@@ -1,4 +1,4 @@
-"""Count the trading post's bidding rounds until all amounts are near the optimum.
+"""Count the bidding rounds that the trading-post mechanism needs to bring all allocations near the optimum.
 
     python -m benchmarks.trading                          # small networks, a minute or two
     python -m benchmarks.trading rand30x20 --rho 0        # one network
@@ -78,7 +78,7 @@ def loaded(network: str, rho: float, how: Mapping[str, Any], rounds: int) -> Loa
 
 
 def _toml(value: Any) -> str:
-    """Format a value as inline TOML for an override."""
+    """Format a value as inline TOML, for use in a ``key=value`` scenario setting."""
     if isinstance(value, dict):
         return "{" + ", ".join(f"{key} = {_toml(inner)}" for key, inner in value.items()) + "}"
     return json.dumps(value)

@@ -79,11 +79,12 @@ class _Rounds:
 
 
 def minimum(wiring: Wiring, x: Array, loss: float, draws: int, draw: Draw, limit: int = 60_000) -> Array:
-    """Return the rounds until all agents hold the minimum; shape (draws,)."""
+    """Return, for each simulated run, the rounds until all agents know the smallest input."""
     held, rounds = np.tile(x, (draws, 1)), _Rounds(draws)
     for round_ in range(1, limit):
         heard = np.where(wiring.arriving(draws, loss, draw), held[:, wiring.other], np.inf)
-        held = reduce(np.minimum, np.moveaxis(heard, 2, 0), held)  # NumPy is slow along a short last axis
+        # Take the minimum one neighbour at a time, because NumPy reduces a short last axis slowly.
+        held = reduce(np.minimum, np.moveaxis(heard, 2, 0), held)
         if rounds.note(round_, (held == x.min()).all(axis=1)):
             return rounds.found
     raise RuntimeError(f"no minimum within {limit} rounds")

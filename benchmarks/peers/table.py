@@ -99,7 +99,9 @@ PAIRS = {
 
 
 def ratio(above: list[Figures], below: list[Figures], column: str) -> str:
-    """Return the median ratio of one measurement between paired runs in ``above`` and ``below``, as text."""
+    """Return, as text, the median ratio of a measurement in the runs ``above`` to the same measurement in the
+    corresponding runs ``below``.
+    """
     return f"{statistics.median(a[column] / b[column] for a, b in zip(above, below, strict=True)):.2f}"
 
 

@@ -52,7 +52,8 @@ if __name__ == "__main__":
         for i, agent in enumerate(agents):
             for j in Node(i, rounds).neighbours:
                 agent.connect(addresses[j], handler="heard")
-        time.sleep(1.0)  # ZeroMQ does not confirm subscriptions, and messages sent before them are lost
+        # Wait for the subscriptions to take effect. ZeroMQ does not confirm them, and drops earlier messages.
+        time.sleep(1.0)
         for agent in agents:
             agent.begin()
         while not all(agent.finished() for agent in agents):

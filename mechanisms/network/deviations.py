@@ -38,11 +38,13 @@ class NetworkDeviations(DeviationModel):
     """
 
     protocol = "vicinal.mechanisms.network.strategies:quoting"
-    # Honest agents already take prices, so "price-take" is not a deviation here.
+    # The strategy "price-take" is not offered, because honest agents already take prices as given.
     strategies: Mapping[str, type[Any]] = {n: kind for n, kind in STRATEGIES.items() if n != "price-take"}
 
     def stopping(self, rules: Rules) -> Rules:
-        """Return a stopping rule based on residuals, because the accuracy proof needs honest agents."""
+        """Return stopping settings for runs with cheating agents. Such runs stop when demand nearly matches
+        capacity, because the usual proof of accuracy needs honest agents.
+        """
         tolerance = min(ACCURACY, rules["stopping"]["tolerance"])
         return {**rules["stopping"], "rule": "observed", "tolerance": tolerance}
 

@@ -31,7 +31,7 @@ class Unicast(Mechanism):
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism
-    # The protocol's path is empty because ``interface.registry`` finds it by the mechanism's name.
+    # The protocol's import path is left empty, because ``interface.registry`` looks it up by mechanism name.
     protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
@@ -90,7 +90,7 @@ class Unicast(Mechanism):
         return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}
 
     def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
-        """Return the record up to the step whose allocations are the outcome."""
+        """Return the run's record, cut off after the iteration that produced the final allocation."""
         from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 
         last = last_step(int(found["steps"]), int(found["stopped_unsatisfied"]))

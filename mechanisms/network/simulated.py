@@ -64,7 +64,8 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
         if any(len({i in groups["even"] for i in link["coefficients"]}) < 2 for link in links.values()):
             groups = {}  # some link would have only one group, so give each agent its own group
     small = len(agents) <= 10
-    # Multicast has one price per receiver and link, so a Newton step takes seconds with 31 agents.
+    # Avoid the price rule "newton" in large multicast problems. They have one price per receiver and link, so
+    # a Newton step takes seconds with 31 agents.
     newton = ("newton",) if small or mechanism != "multicast" else ()
     spec = NetworkMechanism(
         name=mechanism,  # type: ignore[arg-type]
@@ -79,7 +80,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
         "eta": 0.02,
         "xi": 0.02,
         "zeta": 1.0,
-        # Convergecast needs edges in both directions.
+        # Sum along trees (convergecast) only if the graph's edges go in both directions.
         "exchange": "convergecast"
         if mechanism != "multicast" and both and not stepwise and len(links) % 2
         else "flood",
@@ -166,7 +167,7 @@ def promises(
     yield from settles([result.tax for result in results.values()])
     yield from _balances(rules, results)
     if len(parts) > 31:
-        return  # computing the optimum would dominate the simulation time
+        return  # skip the accuracy check, because computing the optimum would take too long
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     missing = optimum.welfare - math.fsum(c.valuation.value(amounts[i]) for i, c in contracts.items())
     if missing > first.gap + 1e-11 * abs(optimum.welfare):
@@ -188,9 +189,9 @@ def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Itera
     if rules["balance"] == "weak":
         return
     if rules["balance"] == "equilibrium" and not results[min(results)].satisfied:
-        return  # before convergence, penalties for unused capacity are charged and not refunded
+        return  # Skip the check: before convergence, penalties for unused capacity are not refunded.
     if rules["dynamics"]["rule"] == "strategic":
-        return  # strategic agents quote different prices on the same link
+        return  # skip the check, because strategic agents propose different prices for the same link
     shares = {i: Share(result.allocation, result.tax) for i, result in results.items()}
     off = checks.imbalance(shares, {i: result.price for i, result in results.items()})
     if off > checks.BALANCED:
@@ -198,5 +199,7 @@ def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Itera
 
 
 def workloads(name: str) -> Mapping[str, Workload]:
-    """Return the mechanism's only workload, which uses synchronous rounds."""
+    """Return the random test problem (workload) that ``vicinal simulate`` runs for this mechanism. There is
+    only one, and it uses synchronous rounds.
+    """
     return {"rounds": Workload(DRAWS[name], promises, directed=True)}

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import GapContribution
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# An agent's message about a link ends with two values for step sizes, s and 1/|v''|, which strategies leave
-# alone. The price rule "newton" adds a third.
+# The number of trailing values in an agent's message that serve only to compute step sizes. Cheating
+# strategies do not alter them. The price rule "newton" adds one more.
 _TAIL = 2
 
 
@@ -95,8 +95,10 @@ class DeviatingTaker(Taker):
         return bent
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the quotes for the final tax calculation. If an honest agent would put new prices into them,
-        apply the strategy to those prices; otherwise return ``quotes`` unchanged.
+        """Return the cheating agent's messages for the final tax calculation.
+
+        If an honest agent would put new prices into them, the strategy is applied to those prices. Otherwise
+        ``quotes`` is returned unchanged.
         """
         honest = self.inner.settle(quotes)
         if honest == quotes:
@@ -175,21 +177,23 @@ class ReportedValuation:
 
     @property
     def increasing(self) -> bool:
-        """Whether the true valuation is increasing and the shift is not negative."""
+        """Whether the misreported valuation is known to increase: the true one does, and ``shift``
+        is >= 0.
+        """
         return self.true.increasing and self.lie.shift >= 0.0
 
     def value(self, x: float) -> float:
-        """Return the reported value, scale v(x) + shift x."""
+        """Return the value that the agent pretends to have for the allocation ``x``."""
         return self.lie.scale * self.true.value(x) + self.lie.shift * x
 
     def slope(self, x: float) -> float:
-        """Return the reported slope, scale v'(x) + shift."""
+        """Return the marginal value that the agent pretends to have at the allocation ``x``."""
         return self.lie.scale * self.true.slope(x) + self.lie.shift
 
     def curvature(self, x: float) -> float:
-        """Return the reported curvature, -scale v''(x)."""
+        """Return minus the second derivative of the misreported valuation at ``x``."""
         return self.lie.scale * self.true.curvature(x)
 
     def wanted(self, price: float) -> float:
-        """Return the x at which the reported slope equals the price."""
+        """Return the allocation at which the misreported marginal value equals ``price``."""
         return self.true.wanted((price - self.lie.shift) / self.lie.scale)

@@ -122,8 +122,8 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
             for agent, value in entries[keys].items()
             if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
         }
-        # Apply each change to all agents, and also to a single one. The shift targets the last agent, because
-        # checks often read a shared value from the first agent only.
+        # Alter the field at all agents, and also at a single agent. When shifting a single value, pick the
+        # last agent, because checks often read a shared value from the first agent only.
         for values, pick in ((shifted, max), (zeroed, min)):
             if values:
                 yield Alteration(keys, values)

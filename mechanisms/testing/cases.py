@@ -1,5 +1,7 @@
-"""Run a problem with a known answer in several units of amount and money. Check that the allocation, the
-results of the checks and the number of rounds do not depend on the units.
+"""Check that a mechanism behaves the same whatever units measure the goods and the money.
+
+A problem with a known answer is run in several units. The allocations, the results of the checks and the
+numbers of rounds are compared.
 """
 
 from __future__ import annotations
@@ -20,8 +22,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.overrides import Overrides
 
-# The same problem may take up to this many times more rounds in other units, because rounding can change a
-# line search or the last step.
+# The largest allowed ratio between the round counts of one problem in different units. The counts may differ
+# because rounding can change a line search or the last step.
 _ROUNDS_FACTOR = 1.5
 
 
@@ -111,7 +113,7 @@ class _Run:
 
 
 def _errors(case: Case, result: Result, amount: float) -> list[tuple[str, float, list[float]]]:
-    """Return each agent's relative error and its amounts, converted back to the units of the answer."""
+    """Return each agent's relative error, and its allocation in the units of the known answer."""
     largest = max(float(np.abs(values).max()) for values in case.answer.values())
     errors = []
     for agent, expected in case.answer.items():

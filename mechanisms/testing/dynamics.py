@@ -36,8 +36,8 @@ Said = dict["AgentId", "Matrix"]
 # message shapes do on a tree.
 _SHAPES = {OWN: (2, 2), "n01": (4, 2), "n02": (3, 2)}
 _BURN_IN = 7
-# At the end of a check, at most this fraction of an outdated belief, or of the initial distance to the
-# equilibrium, may remain. Fictitious play, the slowest built-in learning rule, keeps 7/407 after 400 rounds.
+# A learning rule passes if an outdated belief, or the initial distance to the equilibrium, shrinks to this
+# fraction during a check. The slowest built-in rule, fictitious play, reaches 7/407 after 400 rounds.
 _LEFT = 0.05
 
 
@@ -144,8 +144,10 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
 
 
 def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """Check the learning rule's ``spread`` method. If an agent keeps repeating its last message, no later
-    belief about it may differ from that message by more than ``spread`` reported.
+    """Check that the learning rule's ``spread`` method bounds the error of its future beliefs.
+
+    If an agent keeps repeating its last message, no later belief about that agent may differ from the message
+    by more than ``spread`` reported.
     """
     worst, history = WorstCase(), _draws(seed, 2 * _BURN_IN)
     for k in range(1, len(history) + 1):
@@ -208,8 +210,10 @@ def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Find
 
 
 def _three_agents(hears: Hears, utilities: Mapping[AgentId, Utility]) -> dict[AgentId, Contract[Any]]:
-    """Build the default private-goods mechanism for the convergence check. All utilities must have the same
-    curvature 1/a; the parameter delta = (N-1) a then halves errors in each round.
+    """Build the private-goods mechanism on which a learning rule's convergence is checked by default.
+
+    All N agents' utilities must have the same curvature 1/a. The parameter delta = (N-1) a then halves errors
+    in each round.
     """
     routes = samples.routes(hears)
     a = 1.0 / float(next(iter(utilities.values())).curvature[0][0])

@@ -18,7 +18,9 @@ _FIRST, _LAST, _JACOBIAN = 50, 5_000, 1500
 
 
 def residual(instance: Instance, profile: Profile) -> float:
-    """Return the largest difference between any agent's message and its best response. It is divided by the
+    """Return how far the agents' messages are from a Nash equilibrium, as a relative error.
+
+    This is the largest difference between any agent's message and its best response. It is divided by the
     largest magnitude in the messages, or by 1 if that is larger.
     """
     off = flat(instance.replies(profile)) - flat(profile)
@@ -68,7 +70,7 @@ def _play(instance: Instance, profile: Profile, rounds: int, accuracy: float) ->
     for k in range(rounds):
         replies = instance.replies(profile)
         rest = float(np.abs(flat(replies) - flat(profile)).max()) / max(1.0, largest(profile))
-        # The negated comparison also stops on NaN.
+        # Stop on convergence or divergence. Writing "not <" makes NaN count as divergence.
         if rest <= accuracy or not rest < 1e12:
             return profile, rest, k
         profile = replies
@@ -85,8 +87,8 @@ def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Prof
         if slope is None or not np.isfinite(slope).all():
             break
         off = flat(instance.replies(profile)) - flat(profile)
-        # Use least squares, because the system is singular if a best response just repeats a message. If it
-        # shifts a message by a constant instead, there is no solution, which the test below detects.
+        # Use least squares, because the Newton system is singular if a best response just copies a message.
+        # If a best response adds a constant to a message, no solution exists; the test below detects that.
         system = np.eye(off.size) - slope
         step = np.linalg.lstsq(system, off, rcond=1e-9)[0]
         if np.abs(system @ step - off).max() > 1e-3 * np.abs(off).max():

@@ -117,8 +117,9 @@ def no_deviation(instance: Instance) -> Finding:
 
 
 def contracts(instance: Instance) -> Finding:
-    """Check that best responses are a contraction. One round of them must shrink the distance between two
-    sets of all agents' messages by the factor that the mechanism claims.
+    """Check that best responses are a contraction mapping with the factor that the mechanism claims.
+
+    One round of best responses must shrink the distance between two message profiles by that factor.
     """
     claim = instance.contraction
     assert claim is not None
@@ -142,9 +143,10 @@ def contracts(instance: Instance) -> Finding:
 def _steps(
     instance: Instance, claim: Contraction, profile: Profile, salt: int
 ) -> Iterator[tuple[str, dict[AgentId, Matrix]]]:
-    """Yield changes to the agents' messages with which to test contraction, each with a description. Random
-    changes come first. They may be followed, for each number in the best responses, by the change that moves
-    that number the most.
+    """Yield perturbations of the agents' messages for the contraction check, each with a description.
+
+    Random perturbations come first. They may be followed, for each number in the best responses, by the
+    perturbation that moves that number the most.
     """
     rng = np.random.default_rng([instance.seed, 4, salt])
     weights = {i: claim.scale(i, message)[:, None] for i, message in profile.items()}
@@ -155,8 +157,8 @@ def _steps(
             "a random direction",
             {i: np.sign(s) * size * weights[i] if k % 2 else s for i, s in step.items()},
         )
-    # Compute the Jacobian only for the first sample of messages (salt 130). It is expensive, and it is
-    # constant for quadratic utilities.
+    # Compute the Jacobian only for the first sample of messages, which has ``salt`` 130. The Jacobian is
+    # expensive, and with quadratic utilities it is the same for every sample.
     slopes = jacobian(instance, profile) if salt == 130 else None
     if slopes is None:
         return
@@ -171,14 +173,16 @@ def _steps(
 
 
 def _steepest(slopes: Matrix, k: int, goods: int, scale: Vector, block: bool) -> Vector:
-    """Return the change of messages, of weighted norm 1, that moves entry k of the agents' flattened best
-    responses the most. ``slopes`` is the Jacobian of those responses.
+    """Return the perturbation of the agents' messages that most changes one number in their best responses.
+
+    The perturbation has weighted norm 1. ``k`` indexes the flattened best responses, and ``slopes`` is their
+    Jacobian.
     """
     if not block:
         return np.where(slopes[k] < 0, -1.0, 1.0)
-    # With a Euclidean norm per message row, maximise by alternating two steps. For a fixed output direction
-    # u, the best change of row b is along J_b' u, where J_b is that row's block of the Jacobian. Then u is
-    # set to the direction of the resulting output.
+    # For the Euclidean norm, find the worst perturbation by alternating two steps, as in power iteration.
+    # First choose the perturbation that moves the best response furthest in the direction u. Then set u to
+    # the direction in which the best response actually moves.
     first = k - k % goods
     blocks = (slopes[first : first + goods] * scale).reshape(goods, -1, goods)
     direction = np.eye(goods)[k % goods]

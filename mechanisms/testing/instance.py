@@ -156,7 +156,7 @@ class Instance:
         return self.contracts[agent].outcome(profile[agent].copy(), self.view(agent, profile))
 
     def utility(self, agent: AgentId, outcome: Outcome) -> float:
-        """Return the agent's payoff v_i(x_i) - t_i, in money."""
+        """Return the agent's payoff in money: the value of its allocation minus its tax."""
         return self.utilities[agent].value(outcome.allocation) - float(outcome.tax)
 
 

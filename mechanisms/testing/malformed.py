@@ -26,8 +26,8 @@ ODD: tuple[Any, ...] = (None, True, -1, 2**63, -1.0, 0.0, 1e308, "", "?" * 65, b
 
 
 def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
-    """Check that no message validator (``accepts``) raises on malformed input. If one did, a neighbour could
-    crash an agent with a single message.
+    """Check that no message validator (``accepts``) raises an exception on malformed input. Such an exception
+    would let a neighbour crash an agent with a single message.
     """
     worst = WorstCase()
     for where, accepts, word, src in _words(parts):

@@ -52,8 +52,8 @@ def deterministic(instance: Instance) -> Finding:
 
 
 def untouched(instance: Instance) -> Finding:
-    """Check that a mechanism modifies neither the messages passed to it nor the view that it derives from
-    them.
+    """Check that a mechanism modifies neither the received messages nor the data that it extracts from them
+    (its view).
     """
     worst = WorstCase()
     profile = instance.random(20)

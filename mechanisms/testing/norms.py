@@ -32,7 +32,9 @@ class Contraction:
     block: bool = False
 
     def scale(self, agent: AgentId, message: Matrix) -> Vector:
-        """Return the weight by which the norm divides each row of an agent's message array, shape (rows,)."""
+        """Return the weights that the norm uses for an agent's message. A message is a 2-D array with one
+        column per good, and each of its rows is divided by one weight.
+        """
         if self.weights is None:
             return np.ones(len(message))
         return np.asarray(self.weights[agent], dtype=np.float64)

@@ -43,7 +43,8 @@ class Problem(Protocol):
 
 
 class Shares:
-    """The private-goods problem: maximise sum v_i(x_i) subject to sum x_i = c (thesis (4.4)).
+    """The private-goods problem: divide a fixed capacity of each good among the agents so as to maximise
+    their total utility (thesis equation 4.4).
 
     An agent that opts out gets c/N.
 
@@ -65,8 +66,10 @@ class Shares:
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """Return an upper bound on the allocation's relative distance from the optimum x*. It follows from
-        how much the agents' marginal values g_i = grad v_i(x_i) differ.
+        """Return an upper bound on the allocation's relative distance from the optimum, based on how much the
+        agents' marginal values differ.
+
+        Let x* be the optimum, and g_i = grad v_i(x_i) the marginal values.
 
         With h_i the least curvature of v_i and d = x - x*, sum h_i |d_i|^2 <= sum (lambda - g_i).d_i for any
         lambda, since the d_i sum to 0. So |d_i|^2 h_i <= sum |g_i - lambda|^2 / h_i (Cauchy and Schwarz).
@@ -79,12 +82,13 @@ class Shares:
         return spread / math.sqrt(float(least.min())) / _size(np.array([allocation[i] for i in agents]))
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """Return the outside option: an equal share, free of charge."""
+        """Return what an agent gets if it opts out: an equal share of each good, free of charge."""
         return np.asarray(self.capacities / agents)
 
 
 class Common:
-    """The public-goods problem: maximise sum v_i(x) over one common x in R^P (thesis (4.6)).
+    """The public-goods problem: choose one level of the good, common to all agents, that maximises their
+    total utility (thesis equation 4.6).
 
     An agent that opts out gets 0.
 
@@ -104,7 +108,9 @@ class Common:
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
         """Return an upper bound on the relative distance between the agents' mean level of the public good
-        and the optimum. It is based on |sum of marginal values| / sum of least curvatures.
+        and the optimum.
+
+        The bound is based on |sum of marginal values| / sum of least curvatures.
         """
         agents = sorted(allocation)
         rows = np.array([allocation[i] for i in agents])
@@ -115,7 +121,7 @@ class Common:
         return float(np.linalg.norm(total)) / least / _size(rows)
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """Return the outside option: none of the public good."""
+        """Return what an agent gets if it opts out: none of the public good."""
         return np.zeros(self.features)
 
 

@@ -62,7 +62,8 @@ def routes(hears: Hears) -> Mapping[AgentId, Routes]:
 def quadratics(
     agents: Iterable[AgentId], goods: int = 1, *, eta: float = 25.0, seed: int = 0
 ) -> dict[AgentId, Quadratic]:
-    """Sample a utility v_i(x) = theta x^2 + sigma x for each agent, as in thesis section 5.2.
+    """Sample a quadratic utility function, theta x^2 + sigma x for the allocation x, for each agent (thesis
+    section 5.2).
 
     Args:
         agents: the agents' ids.

@@ -92,8 +92,8 @@ def _written(result: Result) -> Finding:
 
 
 def _shown(result: Result) -> Finding:
-    """Check each quantity that the mechanism offers for display, such as allocations. It must refer only to
-    existing agents, and have as many values as the target that it is compared with.
+    """Check the data that the mechanism offers for display, such as allocations. Each data series must refer
+    only to existing agents, and have as many values as its target.
     """
     worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
     for quantity in result.quantities:

@@ -164,7 +164,8 @@ def curvature(domain: Domain) -> Finding:
     low, high = u.curvature
     for x, y in domain.pairs(200, 3):
         d, fall = y - x, u.gradient(x) - u.gradient(y)
-        # The rounding error of the gradient difference. It is divided by the step length below.
+        # Estimate the rounding error of the difference between two gradients. Divided by the step length, it
+        # gives the rounding error of the curvature.
         noise = 1e-14 * (float(np.abs(u.gradient(x)).max()) + float(high.max() * np.abs(x).max()))
         if u.separable:
             moved = np.abs(d) > 1e-6 * domain.size
@@ -196,7 +197,9 @@ def concave(domain: Domain) -> Finding:
 
 
 def separable(domain: Domain) -> Finding:
-    """Check that each marginal value of a utility declared separable depends only on its own good."""
+    """Check that, if a utility is declared separable, the marginal value of each good is independent of the
+    other goods.
+    """
     worst, u = WorstCase(), domain.utility
     if not u.separable or u.goods == 1:
         return Finding("separable", None, 0, "not claimed" if not u.separable else "there is one good")
@@ -213,8 +216,10 @@ def separable(domain: Domain) -> Finding:
 
 
 def demand(domain: Domain) -> Finding:
-    """Check that the utility's ``demand`` method solves its first-order condition, grad v(x) - ridge x =
-    price, to 1e-12. Various prices and quadratic penalty weights (ridges) are tried.
+    """Check that the utility's ``demand`` method returns the best allocation at various prices.
+
+    The result must solve grad v(x) - ridge x = price to 1e-12, for various quadratic penalty weights
+    ``ridge``.
     """
     worst, u = WorstCase(), domain.utility
     high = float(u.curvature[1].max())

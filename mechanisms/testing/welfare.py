@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# The tolerance for allocations and taxes at the equilibrium. Allocations are differences between numbers in
-# the equilibrium messages, which are accurate to 1e-12.
+# The allowed error in allocations and taxes at the equilibrium. It is looser than the 1e-12 accuracy of the
+# equilibrium messages, because allocations are differences between numbers in those messages.
 ACCURACY = 1e-8
 
 
@@ -93,7 +93,7 @@ def residuals(instance: Instance) -> Finding:
     assert instance.nash is not None
     worst, nash = WorstCase(), instance.nash
     size = max(instance.contracts[i].size(message) for i, message in nash.items())
-    # The equilibrium messages may be all zeros, so the scale is at least the size of a message of ones.
+    # Use at least the size of an all-ones message as the scale, because the equilibrium may be all zeros.
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
     size = max(size, ones)
     for i in instance.agents:
@@ -114,7 +114,7 @@ def residuals(instance: Instance) -> Finding:
             if not instance.admissible(i, moved):
                 continue
             profile = {**nash, i: moved}
-            # Only i and the agents that receive its message can detect the change.
+            # Check only agent i and the receivers of its message, because no other agent sees the change.
             seen = max(_residual(instance, j, profile) for j in (i, *instance.listeners(i)))
             if not seen > REST * size:
                 worst.see(1.0, f"no residual detects a change in entry {cell} of the message of {i}")
@@ -123,7 +123,9 @@ def residuals(instance: Instance) -> Finding:
 
 def spreads(instance: Instance) -> Finding:
     """Check the mechanism's ``spread`` method, which measures how far remembered messages are from the latest
-    ones. For each agent's messages, the largest spread must be positive and proportional to that distance.
+    ones.
+
+    If one agent's messages vary, the largest spread must be positive and proportional to the variation.
 
     Also check that each contract asks only about its own agent and its in-neighbours.
     """

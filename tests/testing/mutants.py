@@ -14,8 +14,10 @@ CAPACITY = 5.0
 
 
 def builder(contract=PrivateGoods, capacity=CAPACITY, xi=0.95, margin=1.02):
-    """Return a function that builds each agent's ``contract`` for ``check_mechanism``. It sets the parameter
-    delta to ``margin`` * N * a / 2, for N agents whose largest inverse curvature is a.
+    """Return a function that builds an instance of the class ``contract`` for each agent, as
+    ``check_mechanism`` requires.
+
+    The parameter delta is ``margin`` * N * a / 2, for N agents whose largest inverse curvature is a.
     """
 
     def build(hears, utilities):
@@ -220,8 +222,8 @@ class PaysForDemand(Mutant):
 
 
 class NoEqualShare(Mutant):
-    """A mutant with the best response as printed in thesis (4.63), which fails to subtract the equal share
-    c/N (erratum E3).
+    """A mutant whose best response fails to subtract the agent's equal share of the capacity, as misprinted
+    in thesis equation 4.63 (erratum E3).
     """
 
     def best_response(self, view):
@@ -232,8 +234,9 @@ class NoEqualShare(Mutant):
 
 
 class EchoOfOne(Mutant):
-    """A mutant that uses thesis equation (4.16b) as printed, with exponent 1 on xi instead of the
-    graph-dependent g_i. This is wrong on directed graphs (erratum E1).
+    """A mutant that copies a misprinted exponent from the thesis, and so is wrong on directed graphs.
+
+    Equation 4.16b has exponent 1 on xi instead of the graph-dependent g_i (erratum E1).
     """
 
     def __init__(self, *args):
@@ -401,7 +404,7 @@ class PriceTakersMarket(Plain):
         return self.slope * (own + others - self.capacity) + 10.0
 
     def best_response(self, view):
-        # Solve v'(x) = slope (x + others - c) + 10, where the marginal value equals the resulting price.
+        # Find the demand at which the agent's marginal value equals the price that this demand causes.
         return self.utility.demand(self.slope * (view - self.capacity) + 10.0, self.slope)[None]
 
     def outcome(self, message, view):

@@ -173,8 +173,10 @@ def test_a_bound_of_one_is_no_claim_of_contraction():
 
 
 def test_weights_of_the_norm_are_used():
-    """Test that the contraction check applies the norm's weights. Dividing agent i's proxy for agent r's
-    demand by xi^distance(i, r) cancels xi, so the contraction factor must be exactly 1.
+    """Test that the contraction check applies the norm's weights.
+
+    Dividing agent i's proxy for agent r's demand by xi^distance(i, r) cancels the parameter xi, so the
+    contraction factor must be exactly 1.
     """
     xi, routes = 0.9, samples.routes(TREE)
     agents = sorted(TREE)
@@ -186,8 +188,8 @@ def test_weights_of_the_norm_are_used():
 
 
 def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
-    """Test that, for two separable goods, the contraction factor is the same whether each message row is
-    measured in the Euclidean norm (``block=True``) or in the maximum norm.
+    """Test that, for two separable goods, the contraction factor is the same whether the goods are combined
+    by the Euclidean norm (``block=True``) or by the maximum norm.
     """
     numbers = []
     for block in (False, True):
@@ -291,8 +293,9 @@ def test_contracts_of_other_agents_are_refused():
 
 
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
-    """Test that Newton's method finds the equilibrium when best responses diverge. They diverge here because
-    the parameter delta is far below its stable value, N a / 2.
+    """Test that Newton's method finds the equilibrium when best responses diverge.
+
+    They diverge because delta is far below its stable value, N a / 2 for N agents with inverse curvature a.
     """
     found, nash = instance(builder(margin=0.2), TREE)
     _, how = find_nash(found)

@@ -23,8 +23,9 @@ UTILITIES = {
 
 
 def public(hears, utilities):
-    """Build the public-goods mechanism for each agent. The parameter delta is 1.02 h / (2 N), for N agents
-    whose largest curvature is h.
+    """Build each agent's allocation and tax rule for the public-goods mechanism.
+
+    The parameter delta is 1.02 h / (2 N), for N agents whose largest curvature is h.
     """
     routes = samples.routes(hears)
     delta = 1.02 * max(float(u.curvature[1].max()) for u in utilities.values()) / (2 * len(hears))

@@ -1,5 +1,5 @@
-"""Test that every check that is shown as passed, after a run or by ``vicinal check``, can also fail on some
-faulty run.
+"""Test that no check passes unconditionally. Every check shown after a run, or by ``vicinal check``, must
+fail on some faulty run.
 """
 
 from __future__ import annotations
@@ -134,7 +134,7 @@ def ticks_that_never_fail(view, evidence, faults):
 @pytest.mark.parametrize(("mechanism", "shape"), CASES)
 def test_every_tick_can_fail(mechanism, shape, tmp_path):
     overrides = {"mechanism.rounds": 12} if mechanism.startswith("apex") else {}
-    # In maxmin an agent can claim to need only links that it is connected to, so connect it to both.
+    # Connect the agent to both links, because the maxmin mechanism lets agents claim only connected links.
     if mechanism == "maxmin":
         nodes = ["a1", "a2", "a3", "a4", "l1", "l2"]
         overrides = {"topology": {"nodes": nodes, "edges": [[i, j] for i in nodes[:4] for j in nodes[4:]]}}

@@ -12,7 +12,10 @@ from vicinal.node.utilities import Quadratic
 
 
 class Bent:
-    """The utility s x - low x^2/2 - (high - low) log cosh x per good, with curvature in (low, high]."""
+    """A correct non-quadratic utility whose curvature varies between ``low`` and ``high``.
+
+    An amount x of each good is worth s x - low x^2/2 - (high - low) log cosh x.
+    """
 
     separable = True
 
@@ -45,7 +48,7 @@ class Bent:
 
 
 class Woven:
-    """The non-separable quadratic utility s.x - x'Mx/2."""
+    """A quadratic utility in which a matrix couples the goods, so that it is not separable."""
 
     separable = False
     M = np.array([[2.0, 0.9], [0.9, 1.0]])
@@ -238,8 +241,8 @@ def test_what_is_not_well_formed_is_asked_no_more():
 
 
 def test_laws_hold_where_they_are_asked_for():
-    """Test that a utility that is correct only for amounts of at least 50 passes if it is checked
-    only there.
+    """Test that ``check_utility`` examines only the requested region. A utility that is correct only for
+    allocations of at least 50 must pass in such a region.
     """
 
     class OnlyLarge(Bent):

@@ -1,5 +1,6 @@
-"""Flood the data that every agent needs to update prices with Newton's method: the minima of the agents'
-values, and a summary of each link.
+"""Send every agent the data that it needs to update prices with Newton's method.
+
+Agents flood a summary of each link. In the same rounds, they find the network-wide minima of their values.
 """
 
 from __future__ import annotations
@@ -26,7 +27,8 @@ def agreement(
     rounds: int,
     summary: Callable[[str, Any], bool],
 ) -> Generator[Say, Heard, tuple[Numbers, dict[str, Packed]]]:
-    """Flood the element-wise minimum of all agents' values together with the summaries of all links.
+    """Give every agent the summaries of all links, and the element-wise minimum of all agents' ``values``.
+    Both are flooded through the network.
 
     Every agent returns the same result if ``rounds`` is at least the diameter. Each agent broadcasts each
     summary once.

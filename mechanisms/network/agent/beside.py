@@ -1,5 +1,6 @@
-"""Run two message exchanges in the same rounds by combining their messages. The linear mechanism uses this to
-flood quotes within groups of agents while it computes sums for each constraint.
+"""Run two communication protocols (exchanges) in the same rounds by combining their messages.
+
+The linear mechanism uses this to flood quotes within groups while it computes sums for each constraint.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 def beside(
     one: Generator[Say, Heard, Any], other: Generator[Say, Heard, Any], kind: str
 ) -> Generator[Say, Heard, tuple[Any, Any]]:
-    """Run two exchanges in parallel until both have finished, and return their two results.
+    """Run two communication protocols (exchanges) in the same rounds, and return both results.
 
     Each direct message is a pair with one element per exchange, or None where an exchange sends nothing. The
     exchanges may only send direct messages. Each must take the same number of rounds at every agent, so that
@@ -37,7 +38,9 @@ def beside(
 
 
 class _Half:
-    """One of the two multiplexed exchanges. ``say`` is its next message, or None once it has finished."""
+    """One of two protocols that run in the same rounds. ``say`` holds the protocol's next message, or None
+    once the protocol has finished.
+    """
 
     def __init__(self, exchange: Generator[Say, Heard, Any]) -> None:
         self._exchange = exchange
@@ -52,16 +55,16 @@ class _Half:
             self.say, self.result = None, stop.value
 
     def hear(self, heard: Heard) -> None:
-        """Deliver a round's messages to the exchange, unless it has finished."""
+        """Deliver a round's messages to the wrapped protocol, unless it has finished."""
         if self.say is not None:
             self._go(heard)
 
     def to(self, neighbour: AgentId) -> Any:
-        """Return the exchange's direct message for a neighbour, or None."""
+        """Return the wrapped protocol's message for one neighbour, or None if there is no message."""
         return None if self.say is None else self.say.to.get(neighbour)
 
     def accepts(self, told: Any, src: AgentId) -> bool:
-        """Return whether a direct message from ``src`` is valid for this exchange."""
+        """Return whether the wrapped protocol accepts a direct message from the neighbour ``src``."""
         if told is None or self.say is None:
             return told is None
         return self.say.accepts_told is None or self.say.accepts_told(told, src)

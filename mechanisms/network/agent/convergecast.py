@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.agent.tables import Channel
 
-# Each sum is stored without rounding error, as a tuple of non-overlapping floats.
+# A sum is stored as a tuple of floats that add up to its exact value, so it has no rounding error.
 Partials = tuple[tuple[float, ...], ...]
-# Limit on the floats per sum. An exact sum of doubles needs at most 2100 bits, or 40 non-overlapping doubles.
+# The maximum number of floats that may represent one exact sum in a message. Any sum of doubles fits into
+# 2100 bits, or 40 doubles whose bits do not overlap.
 _MOST = 48
 
 

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 
-# This status code means that an agent of some link is absent from the network. Agents agree on the largest
-# code, so it overrides code 1, which means that a quote has not arrived yet.
+# The status code for "a user or relay of some link is absent from the network". Agents adopt the largest code
+# reported, so this takes precedence over code 1, "a message has not arrived yet".
 ABSENT = 2.0
 
 
@@ -53,7 +53,7 @@ class Contradiction(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ExchangePlan:
-    """The round counts and spanning trees with which agents exchange quotes.
+    """The number of rounds, and the spanning trees, that agents use to share their demands and prices.
 
     Attributes:
         reach: the rounds needed to flood all tables, the same at every agent; 0 if only sums are exchanged.
@@ -67,7 +67,7 @@ class ExchangePlan:
 
     @property
     def depth(self) -> int:
-        """The number of rounds that one exchange of quotes takes."""
+        """The number of rounds that the users of a link need to share their demands and prices once."""
         return max(2 * self.height, self.reach)
 
     def pack(self) -> tuple[Any, ...]:
@@ -85,7 +85,8 @@ class ExchangePlan:
 def measure(
     part: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, ExchangePlan]:
-    """Agree on the number of rounds that an exchange of quotes takes.
+    """Find and agree on the number of rounds that the users of every link need to share their demands and
+    prices.
 
     Agents repeat a flood, doubling its length, until all tables are complete. The floods also compare the
     members' settings of each link, and find the path to its first member, which is the root for convergecast.
@@ -212,7 +213,9 @@ def _tables(own: LocalProblem) -> tuple[str, ...]:
 
 
 def onwards(exchanging: Generator[Say, Heard, Any], heard: Heard) -> Generator[Say, Heard, Any]:
-    """Finish an exchange whose first round the caller has already run and passes in as ``heard``."""
+    """Run the remaining rounds of a protocol and return its result. The caller has already run the first
+    round, and ``heard`` holds the messages received in it.
+    """
     while True:
         try:
             say = exchanging.send(heard)

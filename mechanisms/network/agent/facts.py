@@ -122,7 +122,10 @@ def contract_of(
 
 
 def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
-    """Return the price dynamics configured in ``rules["dynamics"]``. Its key ``moves`` is not used here."""
+    """Return the price update rule and its parameters, as configured in ``rules["dynamics"]``.
+
+    The key ``moves`` is not used here.
+    """
     chosen = rules["dynamics"]
     return Dynamics(
         chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], rules.get("corners", False)
@@ -130,7 +133,7 @@ def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
 
 
 def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalProblem:
-    """Build an agent's local problem from its configuration.
+    """Build an agent's allocation and tax rule, and work out whom it communicates with about each link.
 
     Args:
         part: the agent's configuration.
@@ -174,6 +177,8 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
 
 
 def fingerprint(facts: Any) -> float:
-    """Return a 48-bit hash of JSON-serialisable data, as a float that can be sent in a quote."""
+    """Return a 48-bit hash of JSON-serialisable data. The hash is a float, so that agents can send it in the
+    same way as demands and prices.
+    """
     content = json.dumps(facts, sort_keys=True, allow_nan=False)
     return float(int.from_bytes(hashlib.sha256(content.encode()).digest()[:6], "big"))

@@ -31,7 +31,7 @@ LONGEST = 400
 def wired(
     part: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, tuple[LocalProblem, ExchangePlan]]:
-    """Plan the exchange of quotes, after removing any departed agents from the links.
+    """Remove departed agents from the links, and plan how the others will share their demands and prices.
 
     During the first measurement, all agents learn in the same round whether a member is missing. If so, they
     flood the ids of the departed agents (D rounds, where D is the diameter), and then whether the reduced
@@ -55,8 +55,8 @@ def wired(
         pass
     else:
         return own, wires
-    # Trust the list of absent neighbours only if on_down is "wait". With other settings the list also
-    # includes agents that are merely silent and may not have left.
+    # Treat absent neighbours as having left only if the setting on_down is "wait". With other settings, an
+    # absent neighbour may merely be silent.
     known = part.absent if part.on_down == "wait" else ()
     told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}
@@ -77,7 +77,7 @@ def wired(
 def unwound(
     part: AgentConfig, own: LocalProblem, present: Collection[AgentId], left: Collection[AgentId]
 ) -> LocalProblem:
-    """Return the agent's local problem, restricted to the agents that are present.
+    """Rebuild the agent's allocation and tax rule and its communication partners without the departed agents.
 
     Args:
         part, own: the agent's configuration and its unrestricted local problem.
@@ -97,7 +97,8 @@ def unwound(
 
 
 def _none(part: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard, None]:
-    """Flood each agent's reason for being unable to continue, which is empty if it can.
+    """Check that all agents can continue. Each agent floods an error text, or an empty text if it has no
+    error.
 
     Raises:
         TooFew: at every agent if any reason is given, with the reason of the lowest agent id.

@@ -39,28 +39,30 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import Taker
 
 Snapshot = tuple[Any, ...]
-Use = Callable[[int, float], None]  # called with a sequence number and the amount now in use
+# A callback that receives a sequence number and the amount of the resource that the agent may now use.
+Use = Callable[[int, float], None]
 
-# Agents give up after STALLED price updates in which the duality gap has not shrunk by the factor FALLEN.
-# This happens if the tolerance is below rounding error, or if the optimum is unreachable because it gives a
-# link to a single agent, against assumption (A4). All agents know the same gap, so they stop together.
-# Updates by the price rule "fast" do not count, because that rule has no convergence proof.
+# These limits end a run that makes no progress. Agents give up if STALLED price updates do not bring the
+# duality gap below FALLEN times its best value. All agents know the same gap, so they stop together.
+# A run stalls if its tolerance is below rounding error, or if the optimum gives a whole link to one agent,
+# which the thesis excludes. Updates by the rule "fast" do not count, because it has no convergence proof.
 STALLED, FALLEN = 600, 0.999
-# This stricter factor replaces FALLEN when the default price rule has switched to its slower fallback rule.
-# Without it, a slowly shrinking duality gap could keep a run going for millions of price updates.
+# Under the fallback price rule, the duality gap must fall to this fraction of its best value to count as
+# progress. The looser limit FALLEN could keep a slow run going for millions of price updates.
 _FALLEN_IN_FALLBACK = 0.9
 # The number of price updates without progress before agents switch to the fallback price rule. It is large
 # because, near an optimum at a bound, the duality gap can stay level for hundreds of useful updates.
 _CORNER_PATIENCE = 1000
-# The stopping rule "observed" needs QUIET_MOVES consecutive price moves with residuals below QUIET times the
-# tolerance. One is not enough, because the error can rise again after a small residual.
+# With the stopping rule "observed", agents stop once the mismatch between demand and capacity has been below
+# QUIET times the tolerance for QUIET_MOVES consecutive price updates. A single update is not enough, because
+# the error can rise again.
 QUIET, QUIET_MOVES = 0.1, 5
-# Rounding prevents a proof of accuracy once the duality gap is below BARE * N times the rounding error (for N
-# agents) and has not fallen for SETTLED counted price updates. The agent then votes UNPROVABLE instead of 1
-# (proved), so that all agents stop and know that the proof is incomplete.
+# These limits detect that rounding error prevents a proof of accuracy: the duality gap is below BARE times
+# the rounding error times the number of agents, and has not fallen for SETTLED price updates. An agent then
+# reports the status UNPROVABLE instead of 1 (proved), so that all agents stop without claiming a proof.
 BARE, SETTLED, UNPROVABLE = 16.0, 60, 0.5
-# Agents stop only when refunds return all but this fraction of their payments. Taxes must sum to zero within
-# 1e-9 of their total size; this limit is far tighter because net taxes are smaller than payments.
+# The maximum fraction of an agent's payments that may remain unrefunded when the run stops. It is far below
+# the budget balance tolerance of 1e-9, because that tolerance is relative to the smaller net taxes.
 UNSETTLED = 1e-11
 
 
@@ -222,8 +224,8 @@ def network(
         gap, rounded = FREE, False
         if last is not None:
             gap, largest, tolerance = -part_of_gap * agents, -size, stopping["tolerance"]
-            # The allowed error is relative to the largest optimal allocation. That allocation may be smaller
-            # than ``largest`` by the error itself, so divide by 1 + tolerance.
+            # The tolerance is relative to the largest optimal allocation, which is unknown. The largest
+            # current allocation may exceed it by the allowed error, so divide by 1 + tolerance.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
             accurate = float(last.claim.holds(gap, error) if by_proof else settled)
             if corners:
@@ -245,7 +247,7 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            # The result comes from an earlier step. With max_rounds = 1 there is none, so use ``ended``.
+            # Return the outcome of an earlier iteration, or of this one if it is the first.
             final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
@@ -257,7 +259,7 @@ def network(
             price, stalled = final.claim.price, None
             if corners and isinstance(
                 own.contract, MulticastContract
-            ):  # multicast settles at newer prices than those of the final step
+            ):  # Multicast taxes use the newest prices, so recompute the price to report.
                 links = own.contract.links
                 price = math.fsum(links[name].coefficients[part.agent] * said[name][Q1] for name in links)
             if not all_satisfied and since >= STALLED:
@@ -282,7 +284,7 @@ def network(
         before, last = last, ended
         residual = me.update(tables)
         quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
-        # Record convergence now, for this step's allocation; the extra moves below change ``quiet``.
+        # Note whether prices have converged now, before the extra price updates below change ``quiet``.
         settled = quiet >= QUIET_MOVES
         guess = factor
         # Update prices several more times without agreeing on the factor that scales all demands. Prices do
@@ -293,8 +295,8 @@ def network(
             quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
         if rule.fast and not rounded and fallback.learn(gap, moves):
             me.follow(rule.calm if fallback.calm else rule)
-            # Reset stall detection: the fast rule may have reached its smallest gap by chance, and the
-            # fallback continues from the current prices.
+            # Restart the detection of stalled runs when the price rule changes. The new rule starts from the
+            # current prices, so it should not have to beat a duality gap reached earlier by chance.
             least_gap, since = FREE, 0
 
 

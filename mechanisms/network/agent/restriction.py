@@ -48,8 +48,8 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # An agent can belong to a constraint only because another agent of its group uses it. If that user
-        # has left, this agent no longer belongs to it, but may still have to relay its messages.
+        # This agent may have taken part in a constraint only through another member of its group. If that
+        # member has left and this agent is one of the constraint's relays, keep forwarding its messages.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {

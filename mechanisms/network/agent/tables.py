@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, Tables
 
 
-# The number of values in a quote (an agent's message about one link) in each mechanism. While prices are
-# being updated, agents append two more values, s and 1/|v''|, which determine the step size.
+# How many numbers an agent's message about one link (a quote) holds in each mechanism. During price updates,
+# agents append two more numbers that determine the step size; see ``prices.taker``.
 QUOTED = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTED = 5
 WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTED.items()}
@@ -40,13 +40,15 @@ class Channel:
     relays: tuple[AgentId, ...] = ()
 
     def carries(self, agent: AgentId) -> bool:
-        """Return whether the agent may read and forward this channel's entries."""
+        """Return whether the agent may read and forward messages about this link, constraint or
+        public good.
+        """
         return agent in self.members or agent in self.relays
 
 
 @dataclass(frozen=True, slots=True)
 class FloodResult:
-    """The quotes and routing information that an agent collected in a flood.
+    """The demands, prices and routing information that an agent collected by flooding.
 
     Attributes:
         tables: the table of each channel in which the agent is a member, sorted by id.
@@ -63,7 +65,7 @@ class FloodResult:
 
     @property
     def deepest(self) -> int:
-        """The last round in which a new entry arrived on any channel."""
+        """The last round of the flood in which this agent received new data."""
         return max(self.rounds.values(), default=0)
 
 

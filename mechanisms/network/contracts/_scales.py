@@ -1,5 +1,4 @@
-"""Scale the default weights of the tax penalties by amounts of money that the agents agree on, so that the
-defaults work in any unit.
+"""Scale the default weights of the tax penalties to the problem, so that they work in any units.
 
 The published taxes add squared prices to money. With relative weights a price p on a link of capacity c
 counts as p c / M and slack as a fraction of c, and each penalty is multiplied by M to make it money again.
@@ -37,8 +36,10 @@ class ScaledContract:
     _relative: Collection[str] = ()
 
     def propose_scales(self) -> tuple[float, float]:
-        """Return this agent's proposals for the money scale M and the inverse concavity 1/B, which scale the
-        tax penalties. The agents then adopt the largest proposal for each.
+        """Return this agent's proposals for the two numbers that scale the tax penalties: an upper estimate
+        of a link's worth in money, and the inverse concavity of the agent's utility.
+
+        These are M and 1/B in the class docstring. The agents adopt the largest proposal for each.
         """
         x = self.equal_share
         bend = self.valuation.curvature(x) * x
@@ -46,10 +47,10 @@ class ScaledContract:
         return money, 1.0 / (bend * x) if bend * x > 1.0 / FREE else 0.0
 
     def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
-        """Store the money and concavity scales that all agents agreed on. They apply only to the tax weights
-        named in ``relative``.
+        """Store the agreed numbers that scale the tax penalties; see ``propose_scales``. Only the penalty
+        weights named in ``relative`` will be scaled.
         """
-        if all(agreed):  # A scale of 0 means that no agent values anything, so all prices stay 0.
+        if all(agreed):  # Ignore scales of 0. They mean that no agent values anything, so all prices stay 0.
             self.money, self.concavity, self._relative = agreed[0], 1.0 / agreed[1], relative
 
     def price_weight(self, capacity: float) -> float:
@@ -57,9 +58,10 @@ class ScaledContract:
         return capacity * capacity / self.money if "eta" in self._relative else 1.0
 
     def slack_unit(self, size: float) -> float:
-        """Return the multiplier that converts eta and xi, the weights of the tax terms for unused capacity,
-        to the problem's units. ``size`` is the largest possible unused capacity, squared if the term squares
-        it.
+        """Return the multiplier that converts the tax weights for unused capacity to the problem's units.
+
+        The weights are eta and xi. ``size`` is the largest possible unused capacity, or its square for a tax
+        term that is quadratic in unused capacity.
 
         A slack term rewards a deviation with about eta^2 M, and concavity charges about B for it.
         """
@@ -67,5 +69,7 @@ class ScaledContract:
 
     @property
     def guess_unit(self) -> float:
-        """The multiplier that converts the tax weight zeta to the units of the problem."""
+        """The multiplier that converts the tax weight zeta to the problem's units. Zeta weights the penalty
+        for wrongly guessing the factor that scales all demands.
+        """
         return self.concavity if "zeta" in self._relative else 1.0

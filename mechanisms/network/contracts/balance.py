@@ -26,8 +26,8 @@ def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> fl
 
 
 def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]:
-    """Return the eight correctly rounded sums of powers and products of prices and loads from which
-    ``everywhere`` computes a refund.
+    """Sum the other agents' prices, their loads, and powers and products of the two. The refund formula
+    ``everywhere`` takes these eight correctly rounded sums as input.
 
     Args:
         prices, loads: p_j and z_j of all other agents, in the same order.
@@ -46,7 +46,8 @@ def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]
 
 
 def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weight: float = 1.0) -> float:
-    """Return the refund f_i of thesis (3.28)-(3.29), which balances taxes for all feasible demands.
+    """Return an agent's tax refund on one constraint. The refunds make taxes sum to zero for all feasible
+    demands (thesis equations 3.28 and 3.29).
 
     Using power sums takes O(N) time instead of the O(N^4) of the printed formula. A test compares the two.
 
@@ -65,15 +66,16 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weigh
 
     first = (p1 * z1 - pz) / ((n - 1) * (n - 2))
     second = n / ((n - 1) ** 2 * (n - 2)) * ((n - 1) * p2 - p1 * p1)
-    two_prices = 0.5 * (p1 * p1 - p2)  # sum over pairs of p_j p_k
+    two_prices = 0.5 * (p1 * p1 - p2)  # the product of two agents' prices, summed over all pairs
     constant = 2.0 * capacity**2 * two_prices / ((n - 1) * (n - 2))
-    # Sum z^2 - 2 c z (load z, capacity c) over the other agents, weighted by 1, by price p and by p^2.
+    # Sum load^2 - 2 * capacity * load over the other agents in three ways: unweighted, weighted by each
+    # agent's price, and weighted by its squared price.
     f, fp, fpp = z2 - 2 * capacity * z1, pzz - 2 * capacity * pz, ppzz - 2 * capacity * ppz
     inside = p1 * fp - fpp
     outside = two_prices * f - inside
     squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
-    # The refund sums products of two agents' prices and two agents' loads. Split that sum by whether the two
-    # pairs have both agents, one agent or no agent in common.
+    # Each remaining term multiplies the prices of one pair of agents by the loads of another pair. Sum the
+    # terms separately for pairs that have two agents, one agent or no agent in common.
     both = 0.5 * (pz * pz - ppzz)
     one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
     none = two_prices * 0.5 * (z1 * z1 - z2) - one - both

@@ -18,17 +18,17 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
 
 Quote = tuple[float, ...]
-Quotes = Mapping[str, Quote]  # one agent's quote on each channel
-Table = Mapping[AgentId, Quote]  # sorted by agent id
-Tables = Mapping[str, Table]  # channel -> table
+Quotes = Mapping[str, Quote]  # link or group name -> one agent's demand and prices for it
+Table = Mapping[AgentId, Quote]  # agent -> its demand and prices for one link, sorted by agent id
+Tables = Mapping[str, Table]  # link or group name -> the demands and prices of all its agents
 
-# Stands for "no limit". The value is finite because messages cannot contain infinity.
+# A huge number that stands for "no limit", because messages cannot contain infinity.
 FREE = 1e300
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """An agent's allocation and tax at one profile of messages.
+    """An agent's allocation and tax, as determined by all agents' messages.
 
     Attributes:
         allocation: x_i >= 0.
@@ -56,11 +56,11 @@ class NetworkContract(Protocol):
 
     @property
     def lowest(self) -> float:
-        """The smallest allowed demand: 0 in unicast and multicast, the floor d in the linear mechanism."""
+        """The smallest demand that the agent may send. It is 0, except in the linear mechanism."""
 
     @property
     def highest(self) -> float:
-        """The largest amount H that the agent could be allocated."""
+        """The largest allocation that the agent could get."""
 
     @property
     def corners(self) -> bool:
@@ -68,12 +68,12 @@ class NetworkContract(Protocol):
 
     @property
     def equal_share(self) -> float:
-        """The agent's amount if each of its links were split equally."""
+        """The allocation that the agent would get if each of its links were split equally among its users."""
 
     @property
     def money(self) -> float:
-        """The agents' agreed upper estimate of price times capacity on any link, which scales tax
-        penalties.
+        """A sum of money that scales the tax penalties. It is the agents' common upper estimate of any link's
+        price times its capacity.
         """
 
     def limits(self, tables: Tables) -> Mapping[str, float]:
@@ -103,7 +103,8 @@ class NetworkContract(Protocol):
         ...
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Return the agent's best quotes with demand y, given the other agents' quotes.
+        """Return the messages that are best for the agent if it demands ``y`` and the other agents keep their
+        messages.
 
         ``factor`` is the common factor when the agent demands y. It does not depend on prices.
         """
@@ -117,8 +118,7 @@ class NetworkContract(Protocol):
         ...
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the quotes that the agent sends in the settlement, the last exchange of a run, which
-        determines the taxes.
+        """Return the demand and prices that the agent sends at the end of a run to determine the taxes.
 
         To make taxes sum to zero, the guess becomes the actual factor, or the demand becomes feasible.
 
@@ -129,8 +129,8 @@ class NetworkContract(Protocol):
         ...
 
     def closing(self, factor: float) -> float:
-        """Return the factor that scales demands in the final tax calculation, given the factor of the
-        iteration whose allocation became the result.
+        """Return the factor by which demands are scaled when the final taxes are computed. ``factor`` is the
+        one that produced the final allocation.
 
         No new agreement is needed, because the settled demands are either unchanged or already scaled.
         """

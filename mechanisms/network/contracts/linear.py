@@ -34,9 +34,10 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Positions in a quote. A quote for a constraint holds the demand Y and the price P. A quote for a group
-# prices the inequalities that keep consecutive members' amounts equal: UP is x_m <= x_{m+1}, and DOWN is x_m
-# >= x_{m+1}. NEXT refers to the agent's successor in the group, and LAST to its predecessor.
+# Indices into an agent's message. A message about a constraint holds the demand (Y) and the price (P).
+# A message to the agent's group holds four prices that keep consecutive members' allocations equal. UP prices
+# "the earlier member gets no more than the later one", and DOWN prices the reverse. NEXT refers to the
+# agent's successor in the group, and LAST to its predecessor.
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
@@ -143,8 +144,10 @@ class LinearContract(ScaledContract):
         self.equal_share = min([self.highest, *split])
 
     def weights(self, row: RowConstraint) -> tuple[float, float]:
-        """Return two tax weights for a constraint, in its units: the multiplier shared by the penalties for
-        price disagreement and for unused capacity, and the additional weight eta of the second penalty.
+        """Return the weights of a constraint's tax penalties, converted to the constraint's units.
+
+        The first weight multiplies both penalties: for disagreeing on the price, and for unused capacity. The
+        second weight, eta, multiplies only the penalty for unused capacity.
         """
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
@@ -163,7 +166,9 @@ class LinearContract(ScaledContract):
         }
 
     def factor(self, least: float) -> float:
-        """Return the factor alpha that scales all demands. A factor below 1 gets a margin for rounding."""
+        """Return the factor that scales all demands to fit the capacities. A factor below 1 is reduced
+        slightly, so that rounding cannot cause an overload.
+        """
         return least * GUARD if least < 1.0 else 1.0
 
     def exact(self, least: float) -> float:
@@ -171,8 +176,10 @@ class LinearContract(ScaledContract):
         return min(1.0, least)
 
     def allocation(self, tables: SeenRows, factor: float) -> float:
-        """Return the agent's allocation: its demand y, shrunk by ``factor`` towards half its minimum demand.
-        For an agent in a group, y is the group's mean demand.
+        """Return the agent's allocation, which is its demand scaled down to fit the capacities.
+
+        The demand is shrunk by ``factor`` towards half the minimum demand. An agent in a group uses the
+        group's mean demand.
         """
         if self.group is not None:
             y = self.group.level({j: quote[Y] for j, quote in self.peers(tables).items()})
@@ -227,8 +234,7 @@ class LinearContract(ScaledContract):
         return quotes
 
     def unsettled(self, tables: SeenRows, factor: float) -> float:
-        """Return the agent's tax penalties for unused capacity, eta p^2 (c - A x)^2, as a fraction of its
-        payments.
+        """Return the agent's tax penalties for unused capacity, as a fraction of its payments.
 
         Balance "equilibrium" does not refund them. They shrink with the squared distance to the equilibrium.
         """
@@ -246,7 +252,8 @@ class LinearContract(ScaledContract):
         return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the same quotes with the demand replaced by the allocation, which is feasible.
+        """Return the agent's messages for the final tax calculation. They keep its prices, but replace its
+        demand by its allocation, so that all demands fit the capacities.
 
         Payments and refunds balance only at feasible demands. The new demand does not change the agent's own
         tax, because its refund depends on the others' demands. It may be below the floor if the optimum is,
@@ -258,11 +265,11 @@ class LinearContract(ScaledContract):
         return {name: (allocation, *quote[1 : widths[name]]) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """Return a scaling factor of 1, because the demands in a run's last exchange are already feasible."""
+        """Return 1 as the factor that scales the final demands, because they already fit the capacities."""
         return 1.0
 
     def slack(self, row: RowConstraint, sums: RowSums, factor: float) -> float:
-        """Return the unused capacity c - A x of a linear constraint."""
+        """Return the unused capacity of a linear constraint."""
         load = sums.total(row_sums.LOAD)
         if factor < 1.0:
             load = row.base + factor * (load - row.base)
@@ -280,29 +287,30 @@ class LinearContract(ScaledContract):
 
     @property
     def summed(self) -> tuple[str, ...]:
-        """The names of the agent's constraints, for which it needs only sums of quotes. Its group is not
-        included, because there it needs each member's quote.
+        """The names of the constraints for which the agent needs only totals of the users' messages.
+
+        These are all its constraints. For its group, the agent needs each member's message.
         """
         return tuple(self.rows)
 
     @property
     def terms(self) -> int:
-        """The number of sums over the agents' quotes that each constraint needs; the same at every agent."""
+        """How many totals (load, price and so on) are computed per constraint; the same at every agent."""
         return row_sums.MORE_TERMS if self.balance == "everywhere" else row_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:
-        """Return the terms that this agent's quote adds to the sums over all quotes for constraint
-        ``name``.
-        """
+        """Return this agent's contributions to the totals (load, price and so on) of constraint ``name``."""
         return row_sums.terms(self.rows[name], self.me, quote, self.balance == "everywhere")
 
     def of_parts(self, name: str, quote: Quote, whole: Sequence[Sequence[float]]) -> RowSums:
-        """Build the sums over all quotes for constraint ``name`` from the exact partial sums in ``whole``."""
+        """Return the totals (load, price and so on) of constraint ``name`` from the partial sums
+        ``whole``.
+        """
         return RowSums(quote, self.parts(name, quote), whole)
 
     def sums(self, name: str, tables: SeenRows) -> RowSums:
-        """Return the sums over all quotes for constraint ``name``, computing them if ``tables`` still holds
-        the individual quotes.
+        """Return the totals (load, price and so on) of constraint ``name``. If ``tables`` holds the agents'
+        individual messages, add them up first.
         """
         seen = tables[name]
         if isinstance(seen, RowSums):
@@ -327,9 +335,11 @@ def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | Non
 
 
 def _ties(group: Group, table: Table, me: AgentId, x: float, weight: float) -> list[float]:
-    """Return an agent's tax terms for the constraints that make its amount equal to that of its neighbours in
-    its group. Each constraint costs A x p_partner + (p - p_partner)^2, where p_partner is the neighbour's
-    price.
+    """Return the tax terms that make an agent demand the same amount of a public good as the previous and the
+    next member of its group.
+
+    For each inequality between two amounts, the agent pays or receives its amount times the other member's
+    price. It also pays a penalty on the squared difference between their two prices.
     """
     own, terms = table[me], list[float]()
     last, after = neighbours(group, me)

@@ -1,4 +1,4 @@
-"""The sums over a unicast link's quotes that an agent needs, with and without its own contribution.
+"""The totals of the demands and prices on a unicast link, with and without one agent's own contribution.
 
 The sums come from a full table or from a convergecast of exact partial sums. Both are correctly rounded, so
 they give the same bits.
@@ -40,7 +40,7 @@ def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ..
 
 @dataclass(frozen=True, slots=True)
 class LinkSums:
-    """The correctly rounded sums over the quotes on a link, from one agent's point of view.
+    """One agent's correctly rounded totals of the loads, prices and other values sent by a link's users.
 
     Attributes:
         own: the agent's own entry.
@@ -89,9 +89,9 @@ def of_parts(
     if asking == 0.0:
         limit = FREE
     elif asking == 1.0 and not link.corners:
-        # Only one agent has a positive demand, so a and y are its coefficient and demand. The published rule
-        # keeps that agent strictly below the capacity, so its allocation jumps when a second agent demands
-        # anything (erratum E5).
+        # Only one agent has a positive demand, so the totals a and y are that agent's coefficient and demand.
+        # Apply the published rule, which keeps a lone user strictly below the capacity. Its allocation
+        # therefore jumps as soon as a second agent demands anything (erratum E5).
         limit = min(FREE, link.capacity / (a * (y + 1.0)))
     else:
         limit = min(FREE, link.capacity / load) if load > 0.0 else FREE

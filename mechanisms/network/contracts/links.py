@@ -22,7 +22,8 @@ GUARD = 1.0 - 1e-12
 
 @dataclass(frozen=True, slots=True)
 class LinkConstraint:
-    """A link's capacity constraint: sum of a_j x_j <= c. In multicast, only each group's maximum counts.
+    """A link's capacity constraint: the weighted sum of its users' rates must not exceed its capacity. In
+    multicast, only the largest weighted rate in each group counts.
 
     Attributes:
         name: the link's name.
@@ -76,8 +77,9 @@ class LinkConstraint:
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())
 
     def of_group(self) -> dict[str, tuple[AgentId, ...]]:
-        """Return the users of this link by multicast group. Groups and users are sorted, which also defines
-        each user's successor on its group's ring.
+        """Return the users of this link, grouped by multicast group.
+
+        Groups and users are sorted. This order defines each user's successor on its group's ring.
 
         Raises:
             ValueError: for a unicast link.
@@ -91,7 +93,8 @@ class LinkConstraint:
 
 
 class LinkContract(ScaledContract):
-    """Base class for contracts that allocate each agent its demand times a common factor r.
+    """Base class for the unicast and multicast rules. Both allocate each agent its demand times a
+    network-wide scaling factor r.
 
     Args:
         me: the agent's id.
@@ -147,14 +150,14 @@ class LinkContract(ScaledContract):
         return least if least < FREE else 0.0
 
     def unsettled(self, tables: Any, factor: float) -> float:
-        """Return 0 as the unrefunded fraction of payments, because the last exchange of a run balances
-        unicast and multicast taxes for any demands.
+        """Return the fraction of the agent's payments that would not be refunded. It is always 0, because the
+        final unicast and multicast taxes balance for any demands.
         """
         return 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the agent's quotes for the last exchange of a run. Its guess rho of the factor that scales
-        all demands is replaced by the actual factor r.
+        """Return the agent's messages for the final tax calculation. In them, its guess (rho) of the factor
+        that scales all demands is replaced by the actual factor (r).
 
         This is the agent's best guess, since rho enters its tax only as (rho - r)^2. Taxes then sum to zero
         for any demands; the subclasses explain why.
@@ -163,12 +166,14 @@ class LinkContract(ScaledContract):
         return {name: (*quote[: self.guess], rho) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """Return the demand scaling factor unchanged, because a run's last exchange repeats the
-        same demands.
+        """Return the demand scaling factor unchanged, because the final taxes use the same demands as the
+        final allocation.
         """
         return factor
 
 
 def without(numbers: Mapping[AgentId, float], me: AgentId) -> float:
-    """Sum the other agents' numbers directly, since subtracting from the total would lose digits."""
+    """Sum one value over all agents but one. Subtracting that agent's value from the total instead would lose
+    precision.
+    """
     return math.fsum(number for j, number in numbers.items() if j != me)

@@ -45,7 +45,7 @@ def group_loads(
 
 
 def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
-    """Return the factor r^l by which this link allows demands to be scaled, or ``FREE`` (no limit) if all
+    """Return the factor by which demands can be multiplied to fit this link, or ``FREE`` (no limit) if all
     loads are exactly 0.
     """
     asking = [load for load in loads.values() if load > 0.0]
@@ -93,7 +93,7 @@ class MulticastContract(LinkContract):
         self.printed, self.eta, self.xi, self.zeta = printed, eta, xi, zeta
 
     def limits(self, tables: Tables) -> dict[str, float]:
-        """Return, for each of the agent's links, the factor r^l by which it allows demands to be scaled."""
+        """Return, for each of the agent's links, the factor by which demands can be multiplied to fit it."""
         return {name: limit(link, self._loads(name, tables[name])) for name, link in self.links.items()}
 
     def allocation(self, tables: Tables, factor: float) -> float:
@@ -133,8 +133,10 @@ class MulticastContract(LinkContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Return the quotes that minimise the agent's tax if it demands y. The agent optimises its own price
-        q1, copies q2 from the q1 of the next member of its group, and sets its guess rho to ``factor``.
+        """Return the messages that minimise the agent's tax if it demands ``y``.
+
+        The agent optimises its own price q1, copies q2 from the q1 of the next member of its group, and sets
+        its guess rho to ``factor``.
         """
         quotes: dict[str, tuple[float, ...]] = {}
         for name, link in self.links.items():
@@ -160,8 +162,8 @@ class MulticastContract(LinkContract):
         return group_loads(self.links[name], self.groups[name], {j: quote[Y] for j, quote in table.items()})
 
     def _sums(self, name: str, table: Table) -> tuple[float, float]:
-        """Return two prices on a link: the total price q1 quoted by the other members of this agent's group,
-        and the mean wbar of the other groups' totals.
+        """Return the total price that the rest of this agent's multicast group proposes for a link, and the
+        mean of the other groups' total prices.
         """
         mine, groups = self._group(self.links[name]), self.groups[name]
         rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
@@ -194,8 +196,10 @@ class MulticastContract(LinkContract):
 def ring(
     groups: Mapping[str, Sequence[AgentId]], link: LinkConstraint, agent: AgentId
 ) -> tuple[AgentId, AgentId]:
-    """Return the agents before and after ``agent`` among its group's users of this link, in cyclic order of
-    id. If it is the group's only user of the link, both are the agent itself.
+    """Return the predecessor and successor of ``agent`` in its multicast group on this link.
+
+    The group's users of the link form a ring in order of id. A lone user is its own predecessor and
+    successor.
     """
     assert link.groups is not None
     members = groups[link.groups[agent]]

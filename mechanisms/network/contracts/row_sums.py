@@ -1,5 +1,4 @@
-"""The totals of demands and prices that an agent of the linear mechanism needs for one constraint (a row of A
-x <= c).
+"""The totals of demands and prices that an agent of the linear mechanism needs for one constraint.
 
 As in ``link_sums``, a full table and a convergecast of exact partial sums give the same bits. Groups need
 individual quotes, so their members flood a separate table.
@@ -19,10 +18,11 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.rows import RowConstraint
     from vicinal.node.protocol.part import AgentId
 
-# Indices of the quantities summed over a constraint's agents, for coefficient A, demand y and price p. LOAD
-# is A y with each group at its mean demand, and RAW is A y with individual demands. PRICE, PAID and WORTH are
-# p, z and p z for the refund, where z is y times the coefficient in ``RowConstraint.paying``. SHARED and
-# ALONE are |A| s / |v''| and A^2 / |v''|, which set the step size of price updates.
+# Indices of the quantities that are summed over a constraint's agents.
+# LOAD, RAW: coefficient times demand. LOAD uses each group's mean demand, and RAW the individual demands.
+# PRICE, PAID, WORTH: the inputs of the refund. They are the price, the demand times its coefficient in
+# ``RowConstraint.paying``, and the product of those two.
+# SHARED, ALONE: the sensitivities of demand to price that set the step size; see ``RowPrice.update``.
 LOAD, RAW, PRICE, PAID, WORTH, SHARED, ALONE = range(7)
 TERMS = 7
 # With balance = "everywhere", refunds also need these sums of prices p and loads z: p^2, z^2, p^2 z, p z^2

@@ -1,5 +1,5 @@
-"""The constraints of the linear mechanism (thesis chapter 3): the rows of A x <= c, and groups of agents that
-must all get the same amount.
+"""The constraints of the linear mechanism (thesis chapter 3): linear capacity limits (called rows), and
+groups of agents that share a public good and so must get equal allocations.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class RowConstraint:
-    """A constraint sum of A_j x_j <= c, in which the members of a group share one amount.
+    """A linear constraint: a weighted sum of the agents' allocations must not exceed a capacity. Agents that
+    share a public good (a group) all have the same allocation.
 
     Attributes:
         name: the row's name.
@@ -122,19 +123,19 @@ class RowConstraint:
             )
 
     def charges(self, agent: AgentId) -> bool:
-        """Return whether the agent is taxed for this constraint. It is if it uses the constraint together
-        with at least one other agent, because the others set its price.
+        """Return whether the agent is taxed for this constraint. A user is taxed only if the constraint has
+        other users, because they set the price that it pays.
         """
         return agent in self.coefficients and len(self.coefficients) > 1
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
-        """Return the constraint's load A x, correctly rounded, with each group's amounts replaced by their
-        mean.
+        """Return the constraint's load, the correctly rounded weighted sum of the agents' amounts. Agents
+        that share a public good count with their group's mean amount.
         """
         return math.fsum(weight * amounts[j] for j, weight in self.weights.items())
 
     def raw(self, amounts: Mapping[AgentId, float]) -> float:
-        """Return the constraint's load A x without averaging amounts within groups. Price updates use this
-        load.
+        """Return the weighted sum of the agents' individual amounts, without averaging within groups. Price
+        updates use this version of the constraint's load.
         """
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())

@@ -39,8 +39,8 @@ Y, P, RHO = 0, 1, 2
 
 
 def limit(link: LinkConstraint, demands: Mapping[AgentId, float]) -> float:
-    """Return the factor r^l by which this link allows demands to be scaled (thesis equation 1.8), or ``FREE``
-    (no limit) if all demands are exactly 0.
+    """Return the factor by which demands can be multiplied to fit this link (thesis equation 1.8), or
+    ``FREE`` (no limit) if all demands are exactly 0.
     """
     asking = [j for j in link.members if demands[j] > 0.0]
     if not asking:
@@ -91,7 +91,7 @@ class UnicastContract(LinkContract):
         return {name: link_sums.of_table(link, self.me, tables[name]) for name, link in self.links.items()}
 
     def limits(self, tables: Seen) -> dict[str, float]:
-        """Return, for each of the agent's links, the factor r^l by which it allows demands to be scaled."""
+        """Return, for each of the agent's links, the factor by which demands can be multiplied to fit it."""
         return {name: self.sums(name, tables).limit for name in self.links}
 
     def allocation(self, tables: Seen, factor: float) -> float:
@@ -123,8 +123,10 @@ class UnicastContract(LinkContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Seen, factor: float) -> Quotes:
-        """Return the quotes that minimise the agent's tax if it demands y. On each link it quotes the others'
-        mean price times (1 - eta * unused capacity / 2), and sets its guess rho to ``factor``.
+        """Return the messages that minimise the agent's tax if it demands ``y``.
+
+        On each link, the best price is the others' mean price times (1 - eta * unused capacity / 2). The best
+        guess rho is ``factor``.
         """
         quotes: dict[str, tuple[float, float, float]] = {}
         for name, link in self.links.items():
@@ -137,25 +139,29 @@ class UnicastContract(LinkContract):
 
     @property
     def summed(self) -> tuple[str, ...]:
-        """The links for which the agent needs only sums of quotes. In unicast these are all its links."""
+        """The links for which the agent needs only totals of the users' messages: in unicast, all
+        its links.
+        """
         return self.channels
 
     @property
     def terms(self) -> int:
-        """The number of sums over the agents' quotes that each link needs; the same at every agent."""
+        """How many totals (load, price and so on) are computed per link; the same at every agent."""
         return link_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:
-        """Return the terms that this agent's quote adds to the sums over all quotes on link ``name``."""
+        """Return this agent's contributions to the totals (load, price and so on) of link ``name``."""
         return link_sums.terms(self.links[name], self.me, quote)
 
     def of_parts(self, name: str, quote: Quote, whole: Sequence[Sequence[float]]) -> LinkSums:
-        """Build the sums over all quotes on link ``name`` from the exact partial sums in ``whole``."""
+        """Return the totals (load, price and so on) of link ``name`` from the exact partial sums
+        ``whole``.
+        """
         return link_sums.of_parts(self.links[name], quote, self.parts(name, quote), whole)
 
     def sums(self, name: str, tables: Seen) -> LinkSums:
-        """Return the sums over all quotes on link ``name``, computing them if ``tables`` still holds the
-        individual quotes.
+        """Return the totals (load, price and so on) of link ``name``. If ``tables`` holds the agents'
+        individual messages, add them up first.
         """
         seen = tables[name]
         return seen if isinstance(seen, LinkSums) else link_sums.of_table(self.links[name], self.me, seen)

@@ -15,13 +15,14 @@ if TYPE_CHECKING:
 
 
 class Valuation(Protocol):
-    """A twice differentiable, strictly concave valuation on x >= 0. Only ``_Isoelastic`` is
-    unbounded at 0.
+    """The value v(x), in money, that an agent assigns to an allocation x >= 0.
+
+    It is twice differentiable and strictly concave. Only ``_Isoelastic`` is unbounded at 0.
     """
 
     @property
     def increasing(self) -> bool:
-        """Whether v is strictly increasing for every x >= 0."""
+        """Whether a larger allocation always has a strictly higher value."""
 
     def value(self, x: float) -> float:
         """Return the value v(x) in money, with v(0) = 0."""
@@ -36,7 +37,9 @@ class Valuation(Protocol):
         ...
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped x at which v'(x) = price, or inf if the slope always exceeds the price."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds. Return
+        infinity if the marginal value always exceeds the price.
+        """
         ...
 
 
@@ -46,8 +49,9 @@ def demand(valuation: Valuation, price: float, low: float, high: float) -> float
 
 
 def held(valuation: Valuation, price: float, near: float, spread: float, low: float, high: float) -> float:
-    """Return the demand at price P with a penalty for moving away from ``near``. This is the x in [low, high]
-    that maximises v(x) - P x - (x - near)^2 / (2 spread).
+    """Return the agent's demand at a price, if moving away from the demand ``near`` is penalised.
+
+    This is the x in [low, high] that maximises v(x) - price * x - (x - near)^2 / (2 spread).
     """
 
     def rises(x: float) -> float:
@@ -78,7 +82,9 @@ def _positive(**numbers: float) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Scaled:
-    """Base class for valuations with a weight w > 0 and an amount scale s > 0."""
+    """Base class for valuations with two positive parameters: w multiplies the value, and s sets the scale of
+    the allocation.
+    """
 
     w: float
     s: float = 1.0
@@ -93,19 +99,19 @@ class Log(_Scaled):
     """The logarithmic valuation v(x) = w log(1 + x/s); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """Return the value w log(1 + x/s)."""
+        """Return the value of the allocation ``x``."""
         return self.w * math.log1p(x / self.s)
 
     def slope(self, x: float) -> float:
-        """Return the slope w / (s + x)."""
+        """Return the marginal value at the allocation ``x``."""
         return self.w / (self.s + x)
 
     def curvature(self, x: float) -> float:
-        """Return the curvature w / (s + x)^2."""
+        """Return minus the valuation's second derivative at ``x``."""
         return self.w / (self.s + x) ** 2
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped demand at price P: w/P - s."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds."""
         return self.w / price - self.s if price > 0.0 else math.inf
 
 
@@ -114,19 +120,19 @@ class Exponential(_Scaled):
     """The saturating valuation v(x) = w (1 - exp(-x/s)); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """Return the value w (1 - exp(-x/s))."""
+        """Return the value of the allocation ``x``."""
         return -self.w * math.expm1(-x / self.s)
 
     def slope(self, x: float) -> float:
-        """Return the slope (w/s) exp(-x/s)."""
+        """Return the marginal value at the allocation ``x``."""
         return self.w / self.s * math.exp(-x / self.s)
 
     def curvature(self, x: float) -> float:
-        """Return the curvature (w/s^2) exp(-x/s)."""
+        """Return minus the valuation's second derivative at ``x``."""
         return self.w / self.s**2 * math.exp(-x / self.s)
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped demand at price P: -s log(P s / w)."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds."""
         return -self.s * math.log(price * self.s / self.w) if price > 0.0 else math.inf
 
 
@@ -135,19 +141,19 @@ class SquareRoot(_Scaled):
     """The square-root valuation v(x) = w (sqrt(x + s) - sqrt(s)); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """Return the value w (sqrt(x + s) - sqrt(s)), written without the cancellation."""
+        """Return the value of the allocation ``x``, in a form that avoids subtracting nearly equal roots."""
         return self.w * x / (math.sqrt(x + self.s) + math.sqrt(self.s))
 
     def slope(self, x: float) -> float:
-        """Return the slope w / (2 sqrt(x + s))."""
+        """Return the marginal value at the allocation ``x``."""
         return 0.5 * self.w / math.sqrt(x + self.s)
 
     def curvature(self, x: float) -> float:
-        """Return the curvature (w/4) (x + s)^(-3/2)."""
+        """Return minus the valuation's second derivative at ``x``."""
         return float(0.25 * self.w * (x + self.s) ** -1.5)
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped demand at price P: (w / (2P))^2 - s."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds."""
         return (0.5 * self.w / price) ** 2 - self.s if price > 0.0 else math.inf
 
 
@@ -167,21 +173,21 @@ class AlphaFair:
         _positive(w=self.w, alpha=self.alpha, s=self.s)
 
     def value(self, x: float) -> float:
-        """Return v(x), in a form that is numerically stable for alpha near 1."""
+        """Return the value of the allocation ``x``, in a form that stays accurate for ``alpha`` near 1."""
         log, power = math.log1p(x / self.s), 1.0 - self.alpha
         gained = math.expm1(power * log) / power if power else log
         return float(self.w * self.s**power * gained)
 
     def slope(self, x: float) -> float:
-        """Return the slope w (x + s)^-alpha."""
+        """Return the marginal value at the allocation ``x``."""
         return float(self.w * (x + self.s) ** -self.alpha)
 
     def curvature(self, x: float) -> float:
-        """Return the curvature alpha w (x + s)^(-alpha-1)."""
+        """Return minus the valuation's second derivative at ``x``."""
         return float(self.alpha * self.w * (x + self.s) ** (-self.alpha - 1.0))
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped demand at price P: (w/P)^(1/alpha) - s."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds."""
         if not price > 0.0:
             return math.inf
         exponent = math.log(self.w / price) / self.alpha
@@ -206,19 +212,19 @@ class Quadratic:
             raise ValueError(f"expected a finite sigma, got {self.sigma}")
 
     def value(self, x: float) -> float:
-        """Return the value theta x^2 + sigma x."""
+        """Return the value of the allocation ``x``."""
         return (self.theta * x + self.sigma) * x
 
     def slope(self, x: float) -> float:
-        """Return the slope 2 theta x + sigma."""
+        """Return the marginal value at the allocation ``x``."""
         return 2.0 * self.theta * x + self.sigma
 
     def curvature(self, x: float) -> float:
-        """Return the curvature -2 theta."""
+        """Return minus the valuation's second derivative, which is constant."""
         return -2.0 * self.theta
 
     def wanted(self, price: float) -> float:
-        """Return the unclipped demand at price P: (P - sigma) / (2 theta)."""
+        """Return the allocation at which the marginal value equals ``price``, ignoring any bounds."""
         return (price - self.sigma) / (2.0 * self.theta)
 
 
@@ -262,7 +268,8 @@ def _power(base: float, exponent: float) -> float:
 class _Indifferent:
     """The valuation v(x) = 0 of an agent whose weight w is 0. The agent demands nothing, even at price 0."""
 
-    # A constant is only weakly increasing. That is safe, because scaling leaves a demand of 0 at 0.
+    # Declare this constant valuation increasing, although it is not strictly so. That is safe, because the
+    # agent demands 0 and so gets 0 however demands are scaled.
     increasing = True
 
     def value(self, x: float) -> float:
@@ -279,7 +286,8 @@ class _Indifferent:
 
 
 def _gain(v: Valuation, start: float, end: float) -> tuple[float, float]:
-    """Return v(end) - v(start), and the magnitude to which its rounding error is proportional.
+    """Return the value gained when the allocation changes from ``start`` to ``end``. Also return a magnitude
+    to which the rounding error of that gain is proportional.
 
     A saturating utility is a large constant minus a small term, so subtracting two values loses the digits
     that a proof of accuracy needs.

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 
-# With the published defaults, the agents' minimum demands together take at most this fraction of any
-# capacity.
+# The default minimum demands of all agents together take at most this fraction of any link's capacity. This
+# applies only when the mechanism uses its published defaults.
 FLOOR = 1e-3
 
 
@@ -146,7 +146,7 @@ def _flows(
         for a, b in route(graph, name, flow):
             edge = (a, b) if directed else (min(a, b), max(a, b))
             called = stem = link_name(a, b, directed)
-            # Different edges can get the same name once invalid characters are replaced.
+            # Add a numeric suffix if replacing invalid characters has given two edges the same name.
             while edges.setdefault(called, edge) != edge:
                 called = f"{stem[:60]}-{len(edges)}"
             link = links.setdefault(
@@ -183,7 +183,7 @@ def _without_idle(
         corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        # Multicast needs two groups per link, not two users; ``LinkConstraint`` checks that later.
+        # Keep all multicast links. ``LinkConstraint`` later checks their number of groups, not of users.
         return links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
@@ -317,7 +317,7 @@ def told(
     for name, link in network.links.items():
         public = {"capacity": link["capacity"], "coefficients": link["coefficients"]}
         if mechanism.name == "multicast":
-            # An agent without a group forms a group by itself.
+            # An agent that is in no multicast group counts as a group of one.
             public["groups"] = {i: group_of.get(i, i) for i in link["coefficients"]}
         if mechanism.prices == "newton" and mechanism.name != "multicast":
             public["routes"] = {i: routes.get(i, {}) for i in members_of[name]}
@@ -344,7 +344,7 @@ def told(
                 "relays": link["relays"],
                 "width": width_of(mechanism.name, mechanism.prices),
             }
-            # A relay needs the link's users and groups to work out who remains on it when agents leave.
+            # Tell a relay the link's users and groups, so that it can work out who remains when agents leave.
             if linear:
                 forwards[name]["users"] = list(link["coefficients"])
                 forwards[name]["groups"] = facts[name]["groups"]

@@ -46,7 +46,7 @@ class SharedLinks(Environment):
         return graph, directed
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's private input: its utility and the links that it uses."""
+        """Return each agent's private input: its utility function and the links that it uses."""
         return scenario.told(spec, graph, folder)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
@@ -71,13 +71,13 @@ class SharedLinks(Environment):
         return {i: [x] for i, x in best.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the agent's value v_i(x_i) for its amount."""
+        """Return the value, in money, that the agent assigns to its allocation."""
         from vicinal.mechanisms.network.contracts.valuations import build
 
         return float(build(own["valuation"]).value(float(amounts[0])))
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """Return a heading, and the agent's utility and links, for display."""
+        """Return a heading and a description of the agent's utility function and links, for display."""
         title = "[environment.valuations]  private utilities, and the links that each agent knows"
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
 

@@ -28,10 +28,11 @@ BALANCES = {
     "linear": ("equilibrium", "weak", "everywhere"),
 }
 RULES = ("proof", "observed")
-# These price rules need network-wide values, so they update prices only once per iteration. Each maps to its
-# largest allowed step size kappa.
+# The price rules that update prices only once per iteration, because each update needs network-wide values.
+# Each name maps to the rule's largest allowed step size (the setting ``kappa``).
 STEPWISE = {"strategic": 1.0, "newton": 1.0}
-# The maximum number of prices for the rule "newton". Each agent solves a system of this size in pure Python.
+# The maximum number of prices that the price rule "newton" supports. The limit exists because each agent
+# solves a linear system with one unknown per price, in pure Python.
 MOST_PRICES = 100
 # Text for error messages that explains how each mechanism's prices are counted.
 PRICES = {
@@ -39,8 +40,8 @@ PRICES = {
     "multicast": "one per receiver and link",
     "linear": "one per row and one per pair of neighbours in a group",
 }
-# The default weight eta of the tax term for unused capacity, as an absolute number. Whether it is small
-# enough depends on the scenario's unit of money, so ``judging.largest_weights`` checks it by a search.
+# The unscaled default of eta, the weight of the tax term for unused capacity. In some units of money it is
+# too large for an equilibrium to exist, which ``judging.largest_weights`` detects.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
 # The defaults of the tax weights xi and zeta and of the starting price when the tax has its published,
 # unscaled form.
@@ -51,15 +52,16 @@ _RELATIVE_ETA = 1e-3
 
 
 def _derives_defaults(spec: Scenario) -> bool:
-    """Return whether the default tax weights are scaled to the problem. They are not with ``defaults = 1`` or
-    with the price rule "strategic", which keep the published values.
+    """Return whether the default tax weights are scaled to the problem's units. Scenarios with ``defaults =
+    1`` or the price rule "strategic" use the published, unscaled weights instead.
     """
     return spec.defaults > 1 and spec.mechanism.prices != "strategic"
 
 
 def _settings(spec: Scenario) -> dict[str, Any]:
-    """Return the tax weights (eta, xi, zeta) and the starting price, with defaults filled in. If the defaults
-    are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
+    """Return the tax weights (eta, xi, zeta) and the starting price, with defaults filled in.
+
+    If the defaults are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
     """
     defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
     given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
@@ -187,8 +189,9 @@ def check(spec: Scenario) -> None:
 
 
 def _check_unused(mechanism: NetworkMechanism) -> None:
-    """Reject a tax weight (zeta or xi) that the chosen mechanism does not use. Its default value is accepted,
-    because resolved scenarios contain it.
+    """Reject a scenario that sets a tax weight (zeta or xi) that its mechanism does not use.
+
+    A weight at its default value is accepted, because resolved scenarios list the defaults.
     """
     strong = mechanism.name != "linear" and mechanism.balance != "weak"
     for key, used, where in (
@@ -220,7 +223,7 @@ def _check_stepwise(mechanism: NetworkMechanism) -> None:
 
 
 def rules(spec: Scenario) -> dict[str, Any]:
-    """Return the public rules of a network run."""
+    """Return the settings that all agents of a network run share, such as the tax weights."""
     mechanism, stopping = spec.mechanism, spec.stopping
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     settings = _settings(spec)
@@ -242,8 +245,9 @@ def rules(spec: Scenario) -> dict[str, Any]:
 
 
 def rule(spec: Scenario) -> str:
-    """Return the stopping rule, "proof" or "observed". If the scenario sets neither, return "proof", because
-    the general default applies only to other mechanisms.
+    """Return the scenario's stopping rule if it is "proof" or "observed", and otherwise "proof".
+
+    The general default stopping rule applies only to other mechanisms.
     """
     return spec.stopping.rule if spec.stopping.rule in RULES else "proof"
 

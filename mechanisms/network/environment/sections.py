@@ -38,7 +38,9 @@ Drawn = Annotated[Annotated[Uniform, Tag("drawn")] | Annotated[Number, Tag("fixe
 
 
 class LinkSection(Section):
-    """A link's capacity and its users, given with ``coefficients`` or as ``agents`` with coefficient 1."""
+    """A link's capacity and its users. ``coefficients`` gives the capacity that each user takes per unit
+    allocated; ``agents`` is a shorthand for coefficients of 1.
+    """
 
     capacity: Number = Field(description="a finite number > 0")
     agents: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
@@ -73,7 +75,9 @@ class Backbone(FromFile):
 
 
 class Flow(Section):
-    """An agent that sends traffic between two nodes along the k-th shortest path."""
+    """An agent that sends traffic between two nodes. ``path`` selects the shortest route, the second
+    shortest, and so on.
+    """
 
     source: str = Field(alias="from", min_length=1, description="a node of environment.backbone")
     target: str = Field(alias="to", min_length=1, description="a node of environment.backbone")
@@ -88,7 +92,7 @@ class Flow(Section):
 
 
 class ValuationSection(Section):
-    """One agent's utility."""
+    """The family and parameters of one agent's utility function."""
 
     family: Literal["log", "exponential", "square-root", "alpha-fair", "quadratic"] = Field(
         description="one of " + ", ".join(FAMILIES)
@@ -107,7 +111,9 @@ class ValuationSection(Section):
 
 
 class Valuations(Section):
-    """The agents' utilities: listed per agent, or assigned from families with fixed or random parameters."""
+    """The agents' utility functions. They are listed per agent, or generated from function families with
+    fixed or random parameters.
+    """
 
     families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
         default=("log",), description="a list of any of " + ", ".join(FAMILIES)

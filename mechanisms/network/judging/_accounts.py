@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
 
-# This check evaluates the same formulas on the same messages as the agents, so only rounding may differ.
+# The allowed relative difference between a reported and a recomputed value. Both come from the same formulas
+# and messages, so they may differ only by rounding.
 TOLERANCE = 1e-9
 
 
@@ -45,7 +46,7 @@ def check_accounts(
             worst = max(worst, error)
             if error > TOLERANCE:
                 flaws.append(f"agent {i} reports {field} {got}, but the quotes give {due}")
-        # Agents stop together, so they all know whether the accuracy was proved.
+        # All agents must agree on whether the accuracy was proved, so flag any that is not in the majority.
         if 2 * proofs[result["proved"]] <= len(results):
             flaws.append(f"agent {i} reports proved {result['proved']}, unlike the others")
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
@@ -64,7 +65,7 @@ def _recompute(
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
     price = responder(c, Dynamics())._net(tables)
-    # A group's prices can cancel, so the rounding error scales with the quoted prices, not the net price.
+    # The prices within a group can cancel, so measure errors relative to their total, not the net price.
     group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
     price_scale = math.fsum((abs(price), *group))
     yield "allocation", result["allocation"], share.allocation, 0.0

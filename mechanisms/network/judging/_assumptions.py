@@ -15,15 +15,15 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
-# An allocation below this fraction of the largest allocation counts as 0. The central solver is only this
-# accurate when the optimum has a tie.
+# An allocation below this fraction of the largest allocation counts as 0, because the central solver is no
+# more accurate than this when the optimum has a tie.
 ZERO = 1e-6
 # An agent that leaves less than this fraction of a link to others counts as its only user.
 REMAINDER = 1e-3
 
 
 def find_monopolists(contracts: Mapping[str, NetworkContract], optimum: NetworkOptimum) -> list[str]:
-    """Return the agents of unicast or multicast that fill one link alone and use a second one.
+    """Return the unicast or multicast agents that fill one link alone and also use another link.
 
     Such an agent can inflate its demand without changing its own share. That shrinks the other shares on the
     second link, and the slack term rewards it, however small eta is.

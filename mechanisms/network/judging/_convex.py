@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def network(
     contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, float]:
-    """Return the allocation that maximises sum v_i(x_i) subject to all capacities and x >= 0.
+    """Return the non-negative allocation that maximises the agents' total utility within all capacities.
 
     In multicast, a group loads a link by its largest member only. In the linear mechanism, the members of a
     group get the same amount.
@@ -78,8 +78,9 @@ def _power(cp: Any, x: Any, exponent: float) -> Any:
 
 
 def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[float, Any]:
-    """Express the utility of the amount ``unit * x`` for cvxpy, up to a constant. Return two factors: a
-    weight in money, and an expression scaled to be of order 1 at x = 1.
+    """Express an agent's utility for the allocation ``unit * x`` in cvxpy, as a weight times an expression.
+
+    Constant terms are omitted. The weight is in money, and the expression is of order 1 at x = 1.
     """
     if spec["family"] == "quadratic":
         linear, square = spec["sigma"] * unit, spec["theta"] * unit**2

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class WelfareProgram:
-    """The problem of maximising the sum of utilities subject to rows @ x <= limits and x >= 0.
+    """The problem of maximising the agents' total utility over non-negative allocations, subject to linear
+    constraints: ``rows @ x <= limits`` for the vector x of variables.
 
     Attributes:
         sharing: for each variable, the agents that get this amount; empty for an auxiliary variable.

@@ -24,8 +24,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class _RescaledValuation:
-    """A valuation converted to other units of amount and price. It treats negative amounts as 0, because the
-    solver's iterates may fall slightly below 0, where the original need not be defined.
+    """An agent's valuation, converted to other units of allocation and price.
+
+    Negative allocations count as 0. The solver's iterates may fall slightly below 0, where the original
+    valuation need not be defined.
     """
 
     original: Valuation
@@ -80,8 +82,8 @@ def rescale(
 def restrict_to_saturated(
     problem: WelfareProgram, x: Vector, saturated: NDArray[np.bool_]
 ) -> tuple[WelfareProgram, NDArray[np.intp], NDArray[np.intp]] | None:
-    """Return the subproblem that optimises only the saturated amounts (those with negligible marginal
-    utility) and fixes the others. Also return the indices of the constraints and variables that it keeps.
+    """Return a smaller problem that optimises only the allocations with negligible marginal utility (the
+    saturated ones). Also return the indices of the constraints and variables that remain.
 
     Returns None if no amount is saturated, or if the others leave no room.
     """

@@ -1,4 +1,4 @@
-"""Check at every instant that the amounts in use do not exceed any capacity.
+"""Check at every instant of a simulated run that the agents' total usage of each link is within its capacity.
 
 Checking once per round is not enough: neighbours can be in different rounds, and a crashed agent keeps using
 its share. The loads are therefore checked whenever any agent's amount changes.
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class CapacityInUse:
-    """A monitor of the amounts that agents use in a simulated run, in which they may crash at any time.
+    """A monitor of how much capacity each agent uses in a simulated run, in which agents may crash.
 
     Args:
         contracts: all agents' contracts.
@@ -43,7 +43,7 @@ class CapacityInUse:
         self.changes, self.fullest, self.over = 0, 0.0, 0
 
     def protocol(self, part: AgentConfig, resume: Any = None) -> Protocol:
-        """Return an agent's protocol, set up to report its amounts to this monitor."""
+        """Return an agent's protocol, set up to report every change in its usage to this monitor."""
         return network(part, resume, partial(self._use, part.agent))
 
     def _use(self, agent: AgentId, stamp: int, amount: float) -> None:

@@ -119,8 +119,8 @@ def _ends(
 
 
 def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, Share]]:
-    """Return the sets of allocations and taxes to check. The first is from the agents' results. If the run's
-    record is complete, a second is from its last round.
+    """Return the allocations and taxes to check: those in the agents' results and, if the run was fully
+    recorded, also those of the last recorded round.
     """
     finals = [shares]
     if evidence.missing_rounds() is None:
@@ -158,8 +158,8 @@ def _efficiency(
     missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
     missing = optimum.welfare - welfare
-    # Agents shrink every allocation by a relative 1e-12 to guard against rounding. Utilities are concave, so
-    # this loses at most that fraction of the welfare.
+    # Allow a tiny extra welfare loss below, because agents shrink every allocation by a relative 1e-12 to
+    # guard against rounding. With concave utilities, that costs at most the same fraction of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
@@ -222,9 +222,7 @@ def _deviation(
 
 
 def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> float:
-    """Return the agent's best payoff over random deviations, each of which changes all numbers in its quotes
-    at once.
-    """
+    """Return the highest payoff that the agent reaches by randomly changing all numbers in its messages."""
     rng, best = np.random.default_rng([len(own), salt]), -math.inf
     said = {name: own[name][contract.me] for name in contract.channels}
     for n in range(TRIES):
@@ -243,7 +241,9 @@ def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> f
 def _feasibility(
     evidence: RecordedRun, contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share]
 ) -> Check:
-    """Check that neither allocations nor amounts in use exceed a capacity in any recorded round."""
+    """Check that in every recorded round, both the allocations and the agents' actual usage fit all
+    capacities.
+    """
     profiles: list[tuple[str, dict[str, float]]] = [("end", {i: s.allocation for i, s in shares.items()})]
     where, before = "at the end", 0.0
     if (missing := evidence.missing_rounds()) is None:
@@ -299,8 +299,8 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # In the last recorded step, refunds use the previous step's demand scaling factor. The resulting error is
-    # proportional to payments before refunds, even if the net taxes are near 0.
+    # Also compare the imbalance with the payments before refunds. The last recorded refunds use an outdated
+    # demand scaling factor, so their error grows with those payments even if the net taxes are near 0.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (

@@ -36,8 +36,8 @@ Sides = "Mapping[AgentId, Unicast] | Mapping[AgentId, Multicast] | Mapping[Agent
 
 
 def used(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> dict[str, float]:
-    """Return the fraction of each link's or constraint's capacity that the amounts use; above 1 is
-    infeasible.
+    """Return the fraction of each link's or constraint's capacity that the agents' allocations use. A
+    fraction above 1 means an overload.
     """
     found: dict[str, float] = {}
     for c in contracts.values():
@@ -88,7 +88,7 @@ def _load(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, flo
 
 
 def overshoot(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
-    """Return the largest relative excess over any capacity, or 0 if the amounts are feasible."""
+    """Return the worst overload of any link as a fraction of its capacity, or 0 if none is overloaded."""
     return max([0.0, *(part - 1.0 for part in used(contracts, amounts).values())])
 
 
@@ -124,8 +124,9 @@ def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) 
 
 
 def _worth(contract: NetworkContract, x: float) -> float:
-    """Return a magnitude in money for the amount x, for use in relative errors: max(|v(x)|, x v'(x)). The
-    utility |v(x)| alone would not do, because w log x is 0 at x = 1.
+    """Return a sum of money that represents the size of the allocation x, for use in relative errors.
+
+    It is max(|v(x)|, x v'(x)) for the valuation v. |v(x)| alone would not do, because w log x is 0 at x = 1.
     """
     return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
 
@@ -133,15 +134,18 @@ def _worth(contract: NetworkContract, x: float) -> float:
 def _unit_values(
     contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, prices: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:
-    """Return a unit price per agent for scaling the budget imbalance. It is the larger of the agent's price
-    and its marginal utility at the optimum, because even a full link may have price 0.
+    """Return a price per unit for each agent, used to express the budget imbalance in relative terms.
+
+    It is the larger of the agent's price and its marginal utility at the optimum, because even a full link
+    may have price 0.
     """
     return {i: max(abs(p), contracts[i].valuation.slope(optimum.allocation[i])) for i, p in prices.items()}
 
 
 def _amount_scale(contracts: Mapping[AgentId, NetworkContract], optimal: Mapping[AgentId, float]) -> float:
-    """Return the amount by which allocation errors are divided: the largest optimal allocation. If that is 0
-    up to rounding, return the smallest share under an equal split of the links.
+    """Return the scale for relative allocation errors, which is normally the largest optimal allocation.
+
+    If that is 0 up to rounding, the scale is the smallest share under an equal split of the links.
     """
     largest, share = max(optimal.values()), min(c.equal_share for c in contracts.values())
     return largest if largest > 1e-14 * share else share
@@ -150,7 +154,9 @@ def _amount_scale(contracts: Mapping[AgentId, NetworkContract], optimal: Mapping
 def rationality(
     contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, Share]
 ) -> dict[AgentId, float]:
-    """Return each agent's gain from participating, v_i(x_i) - t_i - v_i(0)."""
+    """Return each agent's gain from participating: its utility minus its tax, compared with getting
+    nothing.
+    """
     return {
         i: c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0)
         for i, c in sorted(contracts.items())
@@ -190,8 +196,10 @@ def lonely(
 def equilibrium(
     contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum, scale: float = 1.0
 ) -> dict[AgentId, Quotes]:
-    """Return each agent's quotes at the theoretical unicast equilibrium. The demand is ``scale`` times the
-    optimal amount, prices are the optimal link prices, and the guessed scaling factor is 1 / ``scale``.
+    """Return each agent's messages at the theoretical equilibrium of the unicast mechanism.
+
+    The demand is ``scale`` times the optimal allocation, prices are the optimal link prices, and the guessed
+    scaling factor is 1 / ``scale``.
     """
     return {
         i: {name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale) for name in c.channels}
@@ -226,7 +234,8 @@ def deviations(
 
 
 def eta_bound(contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum) -> float:
-    """Return a conservative bound on the tax weight eta, below which the unicast equilibrium must exist.
+    """Return a conservative limit for eta, the weight of the tax term for unused capacity. Below this limit,
+    the unicast mechanism is guaranteed to have an equilibrium.
 
     Misquoting a price gains at most (eta lambda slack)^2 / 4 per link, and misreporting the demand loses at
     least m_i dx^2 / 2. It thus suffices that eta^2 sum over the agent's links of (lambda kappa)^2 <= 2 m_i.

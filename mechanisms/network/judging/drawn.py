@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
-    # A time series for R rounds and L lines: round numbers (R,), values (R, L) and line names (L,).
+    # The data of a plot: the round numbers, the values with shape (rounds, curves), and the curves' names.
     Lines = tuple[Any, Any, tuple[str, ...]] | None
 
 # Plot link loads for at most this many steps. They are costly to compute, and a plot cannot resolve more.
@@ -26,8 +26,9 @@ _UNKNOWN = 1e100  # Duality gaps above this are placeholders for "not known yet"
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the fraction of each link's capacity that was allocated in each round. Only the last epoch of
-    the connected component ``part`` is covered.
+    """Return the fraction of each link's capacity that was allocated in each round.
+
+    Only the last epoch of the connected component ``part`` is covered.
 
     ``part`` is the largest component with a result, or None for the whole network.
     """

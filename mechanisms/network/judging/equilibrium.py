@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
-# The default stopping tolerance. A scenario is rejected for a tolerance that agents cannot prove only if it
-# is stricter than this, since the user must then have set it explicitly.
+# The default stopping tolerance. A stricter tolerance must have been set by the user, so it is rejected if
+# the agents cannot prove that accuracy. Other tolerances are never rejected for this reason.
 USUAL = 1e-6
 
 
@@ -58,7 +58,8 @@ def found(game: Game) -> Problem | None:
         return _problem(game.rules, seen)
     stopping = game.rules["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
-        return None  # with max_rounds, an unprovable tolerance is a valid way to run exactly that long
+        # Accept an unreachable tolerance if max_rounds is set: it makes a run last exactly that long.
+        return None
     finest, agent = least(contracts, optimum)
     scale = stopping.get("scale") or largest
     finest *= largest / scale

@@ -72,7 +72,7 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
             more = gather({i: takers[i].announce(guess) for i in agents})
             for i in agents:
                 takers[i].update(takers[i].read(more))
-        # In the distributed protocol, agents learn a step's duality gap one step later.
+        # Use the previous step's duality gap, because distributed agents learn each gap one step late.
         if fallback is not None and fallback.learn(known, moves):
             for i in agents:
                 takers[i].follow(rule.calm if fallback.calm else rule)

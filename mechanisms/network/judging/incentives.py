@@ -1,5 +1,5 @@
-"""Measure how much agents could gain by deviating or opting out, beyond the small gain that remains because a
-run stops just short of the equilibrium.
+"""Measure how much agents could gain by deviating or opting out. Small gains that arise only because a run
+stops just short of the equilibrium are discounted.
 
 This needs all agents' contracts. Gains are relative to the agent's stake, so the unit of money is irrelevant.
 
@@ -53,9 +53,9 @@ NEGLIGIBLE = 1e-9
 # An agent's stake (the size of its utility or tax) counts as at least this fraction of the largest stake, so
 # that other agents' rounding errors do not look like large relative gains.
 SMALL = 1e-4
-# The largest fraction of a deviation's utility loss that the tax terms for unused capacity are assumed to pay
-# back (theta in the module docstring). It grows with the square of their weight eta, so 0.9 covers weights up
-# to 0.948 times the largest one for which an equilibrium exists.
+# A deviating agent loses utility, but may recover part of the loss through the tax terms for unused capacity.
+# This is the largest fraction that it is assumed to recover (theta in the module docstring). The fraction
+# grows with the square of those terms' weight, so 0.9 covers weights up to 0.948 times the largest valid one.
 REGAINED = 0.9
 
 
@@ -78,15 +78,15 @@ class AgentIncentives:
 
     @property
     def temptation(self) -> float:
-        """The gain from deviating that incomplete convergence does not explain, relative to the size of the
-        agent's utility or tax.
+        """The agent's gain from deviating, relative to the size of its utility or tax. Any gain due to
+        incomplete convergence is excluded.
         """
         return max(0.0, self.regret - self.explained) / self.stake
 
     @property
     def loss(self) -> float:
-        """The loss from participating that incomplete convergence does not explain, relative to the size of
-        the agent's utility or tax.
+        """The agent's loss from participating, relative to the size of its utility or tax. Any loss due to
+        incomplete convergence is excluded.
         """
         return max(0.0, -self.payoff - self.explained) / self.stake
 
@@ -98,7 +98,7 @@ def standings(
     agents: Iterable[AgentId],
     searched: Container[AgentId] | None = None,
 ) -> dict[AgentId, AgentIncentives]:
-    """Return the payoff and regret of each of the given agents.
+    """Return each given agent's payoff, and how much it could gain by deviating (its regret).
 
     Args:
         contracts: all agents' contracts.
@@ -123,7 +123,9 @@ def standings(
 def stakes(
     contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, Share]
 ) -> dict[AgentId, float]:
-    """Return each agent's stake: the positive sum of money that its gains and losses are divided by."""
+    """Return each agent's stake: the size of its utility or of its tax, whichever is larger. Stakes are
+    always positive, and serve to express gains and losses in relative terms.
+    """
     found = {i: max(_worth(c, shares[i].allocation), abs(shares[i].tax)) for i, c in contracts.items()}
     least = max(SMALL * max(found.values()), sys.float_info.min)
     return {i: max(stake, least) for i, stake in found.items()}
@@ -239,8 +241,9 @@ def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) 
 def _pairs(
     contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
-    """Return the four equilibrium prices that an agent quotes in its public-good group. They price the
-    inequalities (<= and >=) between its amount and those of the next and the previous member.
+    """Return the four prices that an agent sends at the equilibrium to the group that shares its public good.
+
+    They price the inequalities (<= and >=) between its amount and those of the next and the previous member.
     """
     assert contract.group is not None
     members, sums, passed = contract.group.members, dict["AgentId", float](), 0.0

@@ -113,7 +113,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
     """Return how many communication rounds the price iteration took, computed from the run's result."""
-    # Every step but the last is followed by ``moves - 1`` extra price updates of ``depth`` rounds each.
+    # Between two iterations there are ``moves - 1`` extra price updates, each taking ``depth`` rounds.
     more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
     return int(found["steps"] * (found["depth"] + diameter) + more)
 
@@ -158,8 +158,8 @@ def _hold(
         if ZERO * largest < t < (1.0 - ZERO) * contracts[i].highest
     }
     slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
-    # Price errors are relative to marginal utilities, which are 0 if capacity is abundant. Use curvature
-    # times amount as a second scale.
+    # Price errors are divided by marginal utilities, but those are 0 if capacity is abundant. Use the
+    # utility's curvature times the allocation as an alternative divisor.
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
     price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)

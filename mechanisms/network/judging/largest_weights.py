@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# A negligible tax weight. If an agent would deviate or opt out even at this weight, the weights are not the
-# cause.
+# A negligible tax weight, used as a control. If an agent would deviate or opt out even at this weight, then
+# reducing the configured weights cannot help.
 NOTHING = sys.float_info.min
 # The search first finds the largest valid tax weight to within a factor of 10, then bisects this many times.
 HALVINGS = 8
@@ -59,7 +59,8 @@ class Excess:
 
 
 def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> Excess | None:
-    """Return which weights are too large for the optimum to be an equilibrium, or None if none is.
+    """Return the tax weights that are too large for the optimum to be an equilibrium, or None if all are
+    small enough.
 
     The best-response search gives only a lower bound on gains. Agents that gain at any weight, as when (A4)
     fails, are ignored.

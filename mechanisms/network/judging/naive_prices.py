@@ -65,7 +65,7 @@ def price_of(contract: UnicastContract, prices: Mapping[str, float]) -> float:
 
 
 def payoff(contract: UnicastContract, prices: Mapping[str, float], demands: Mapping[AgentId, float]) -> float:
-    """Return the payoff v(x) - P x of an agent that gets its reported demand."""
+    """Return an agent's utility minus its payment, if it is allocated the demand that it reported."""
     x = demands[contract.me]
     return contract.valuation.value(x) - price_of(contract, prices) * x
 
@@ -92,7 +92,7 @@ def applies(game: Game, strategy: str = "scale") -> bool:
 
 
 def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
-    """Return each agent's true payoff v_i(x_i) - P_i x_i at the fixed point of the iteration.
+    """Return each agent's true utility minus its payment, once the naive price iteration has converged.
 
     Args:
         game: a unicast game.

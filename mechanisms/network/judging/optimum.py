@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 ITERATIONS = 200
-# The maximum number of times that the problem is solved again for just the agents whose marginal utility is
-# negligible. Each repetition resolves at least seven more digits.
+# Agents with negligible marginal utility get inaccurate allocations, so the problem is solved again for them
+# alone. This is the maximum number of such refinements; each resolves at least seven more digits.
 _LEVELS = 40
 # Thresholds on the relative violation of the optimality (KKT) conditions. A solution is accepted below
 # ENOUGH, but the solver aims for EXACT, the level of rounding error. The reason is that with saturating
@@ -135,7 +135,7 @@ def _linear(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
     at = {i: k for k, members in enumerate(sharing) for i in members}
     rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
     entries = [{at[on[0]]: a for a, on in rows[name].reduced} for name in sorted(rows)]
-    # An amount that appears in no constraint needs an explicit upper bound. Adding one for all is harmless.
+    # Give every allocation an upper bound, because one that is in no constraint would be unbounded.
     ceilings = [min(contracts[i].highest for i in members) for members in sharing]
     limits = [rows[name].capacity for name in sorted(rows)]
     matrix = np.vstack([_dense(entries, len(sharing)), np.eye(len(sharing))])
@@ -179,8 +179,11 @@ def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> N
 def _solve_by_levels(
     problem: WelfareProgram, valuations: Mapping[AgentId, Valuation], levels: int
 ) -> tuple[Vector, Vector, float]:
-    """Solve the problem, and return the amounts, the prices and the KKT residual. The amounts of agents with
-    negligible marginal utility are refined by a recursive call, at most ``levels`` deep.
+    """Solve the welfare problem. Return the allocations, the prices and the error in the optimality
+    conditions.
+
+    The allocations of agents with negligible marginal utility are refined recursively, at most ``levels``
+    deep.
     """
     scaled, utilities, amount, price_units = rescale(problem, valuations)
     planner = _Planner(scaled, utilities)
@@ -233,8 +236,8 @@ class _Planner:
         )
 
     def _scale(self, slope: Vector) -> float:
-        """Return the largest marginal utility, as a scale for prices. It has a lower bound, because the
-        marginal utilities of saturated agents are only rounding noise.
+        """Return the largest marginal utility, as a scale for prices. The result is kept above a small
+        minimum, because marginal utilities near 0 are only rounding noise.
         """
         return max(float(np.abs(slope).max()), SATED * self._steepest) + 1e-300
 
@@ -249,7 +252,7 @@ class _Planner:
         signs = max(0.0, float((-prices).max()), float((-bounds).max())) / scale
         return max(float(free), over, loose, signs)
 
-    # Overflow needs no warning: it ends the search, and the residual decides whether the result is usable.
+    # Suppress overflow warnings. An overflow ends the search, and the result's accuracy is checked later.
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
     def interior(self) -> Point:
         """Take predictor-corrector steps until the residual stops falling, and return the best point."""
@@ -294,7 +297,8 @@ class _Planner:
                 best, least, since = found, residual, 0
             else:
                 since += 1
-            # Near the optimum, ill-conditioning makes the residual fluctuate. Leave the rest to ``polish``.
+            # Stop here, because ill-conditioning makes the error fluctuate near the optimum. ``polish``
+            # refines the result.
             if least < 1e-9 and since >= 3:
                 break
             if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(least, 1e-9):
@@ -303,7 +307,10 @@ class _Planner:
 
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
     def central_path(self) -> Iterator[Point]:
-        """Yield the minimisers of -sum v_i - weight sum log(slack) for decreasing barrier weights."""
+        """Yield ever more accurate solutions of the welfare problem by the logarithmic barrier method.
+
+        Each minimises -sum v_i - weight * sum log(slack), for a smaller barrier weight than the last.
+        """
         x = self.problem.start.copy()
         matrix = np.vstack([self.rows, -np.eye(x.size)])
         limits = np.concatenate([self.limits, np.zeros(x.size)])
@@ -372,7 +379,7 @@ class _Planner:
         for _ in range(8):
             slope = self.slope(x)
             if not np.isfinite(slope).all():
-                return None  # an amount is 0, where its utility has infinite slope
+                return None  # Give up: an agent's allocation is 0, where its utility has infinite slope.
             errors = np.concatenate(
                 [slope[free] - rows.T @ prices[scarce], (self.limits - self.rows @ x)[scarce]]
             )
@@ -381,7 +388,8 @@ class _Planner:
             )
             try:
                 change = np.linalg.solve(system, -errors)
-            # With linearly dependent constraints the prices are not unique, and any solution will do.
+            # Linearly dependent constraints make the system singular. Any solution will do, so use least
+            # squares.
             except np.linalg.LinAlgError:
                 change = np.linalg.lstsq(system, -errors, rcond=None)[0]
             x, prices = x.copy(), prices.copy()
@@ -395,6 +403,6 @@ class _Planner:
 
 
 def _reach(values: Vector, change: Vector, most: float = 1.0) -> float:
-    """Return the largest step up to ``most`` that keeps all values >= 0."""
+    """Return the largest step length, capped at ``most``, for which ``values + step * change`` is >= 0."""
     falling = change < 0.0
     return min(most, float((-values[falling] / change[falling]).min())) if falling.any() else most

@@ -46,9 +46,9 @@ def outcome(found: Result) -> Iterator[Check]:
     )
     text = f"{abs(missing):.1e} {'below' if missing >= 0 else 'above'} the optimum, in money"
     yield shown("welfare", found.welfare, text, group=group)
-    # The duality gap bounds the total welfare loss, so it can be checked only if all agents have a result.
-    # Agents also shrink every allocation by a relative 1e-12 to guard against rounding, which by concavity
-    # loses at most that fraction of the welfare.
+    # Check the welfare loss against the duality gap only if all agents have a result, because the gap bounds
+    # their total loss. Allow a tiny extra loss, because agents shrink every allocation by a relative 1e-12 to
+    # guard against rounding.
     known = not any(part.unheard for part in found.components)
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
     most = found.gap + 2e-12 * scale
@@ -74,8 +74,8 @@ def promises(found: Result) -> Iterator[Check]:
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(TAXES, found.imbalance, checks.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
-    # With balance "everywhere", refunds depend on all demands and prices, so they are only as accurate as the
-    # run's tolerance.
+    # With balance = "everywhere", allow agents a loss as large as the run's tolerance. Their refunds depend
+    # on all demands and prices, which are only that accurate.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)
     value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():

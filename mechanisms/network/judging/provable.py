@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Skip agents whose allocation is below this fraction of the largest. Such an allocation counts as 0, and at
-# that bound a tighter accuracy can be proved.
+# Allocations below this fraction of the largest count as 0. Their agents are skipped, because accuracy is
+# easier to prove for an allocation at its lower bound.
 NOTHING = 1e-9
 
 

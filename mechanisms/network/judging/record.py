@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 
-# The budget of best-response searches over all recorded steps, at about 1 ms each.
+# A limit on the best-response searches (about 1 ms each) that are spent on a run's recorded iterations.
 RECORDED = 4000
 
 
@@ -66,7 +66,8 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epochs: Collection[int]) -> float:
-    """Return the largest relative excess of recorded allocations or amounts in use over any capacity.
+    """Return the worst overload of any link in the recorded rounds, as a fraction of its capacity. Both the
+    allocations and the agents' actual usage are checked.
 
     An agent with no record in a round counts as using nothing. A constraint of the linear mechanism is
     skipped in rounds where one of its groups is only partly recorded.
@@ -93,9 +94,10 @@ def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epoch
 def _regrets(
     contracts: Mapping[str, NetworkContract], record: Record, rounds: list[int], epoch: int
 ) -> dict[int, float]:
-    """Return the most that any agent could gain by deviating, for evenly spaced steps and the last step.
+    """Return the largest gain that any agent could make by deviating, for a sample of the run's iterations.
 
-    k is the smallest stride that needs at most ``RECORDED`` searches, not counting the last step.
+    The sample is evenly spaced, with the smallest stride that needs at most ``RECORDED`` searches. The last
+    iteration is always added.
     """
     if not rounds:
         return {}
@@ -149,7 +151,7 @@ def largest_regret(
 
 
 def last_step(steps: int, unsatisfied: int) -> int:
-    """Return the zero-based index of the step whose allocations are the outcome.
+    """Return the zero-based index of the iteration that produced the run's final allocation.
 
     Agents finish proving a step's accuracy two steps later. The step in between is recorded but is not the
     outcome, so plots and errors omit it.
@@ -163,7 +165,9 @@ def last_step(steps: int, unsatisfied: int) -> int:
 
 
 def to_outcome(record: Record, step: int | None) -> Record:
-    """Return the record with each agent's last recorded epoch truncated after the given step.
+    """Return the run's record without the iterations after ``step``.
+
+    Only each agent's last recorded epoch is truncated.
 
     Args:
         record: the run's record.

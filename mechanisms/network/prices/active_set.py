@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# The maximum number of iterations that may fix several prices at 0 at once; a few usually suffice. After that
-# the solver fixes or frees one price at a time, which always terminates.
+# For up to this many iterations, the solver may set several prices to 0 at once, which is usually enough. It
+# then switches to handling one price per iteration, which is guaranteed to terminate.
 ACTIVE_SETS = 50
 
 
@@ -23,8 +23,9 @@ def minimise(
     start: Sequence[float],
     signed: Sequence[bool] | None = None,
 ) -> tuple[list[float], float]:
-    """Minimise the quadratic -excess . d + d . H d / 2 over the price change d from ``start``. Return the new
-    prices and the decrease of the quadratic.
+    """Return the prices that minimise a quadratic model of the dual function, and the model's decrease.
+
+    The model is -excess . d + d . H d / 2, where d is the price change from ``start``.
 
     Prices that would become negative are fixed at 0, and released again if that lowers the objective.
 

@@ -71,14 +71,15 @@ class Responder(Taker):
 
     @abstractmethod
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
-        """Return the agent's starting price per unit, and the numbers after the demand in its first quote for
-        each link or group.
+        """Return the agent's starting price per unit, and its first message for each link or group, without
+        the demand.
         """
 
     @abstractmethod
     def _net(self, tables: Tables) -> float:
-        """Return the agent's total price per unit over its links. All users of a link derive its prices from
-        the quotes in the same way.
+        """Return the agent's total price per unit over its links.
+
+        All users of a link derive the link's prices from the quotes in the same way.
         """
 
     @abstractmethod
@@ -88,8 +89,10 @@ class Responder(Taker):
         """
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return the agent's quote for each link or group, with zeros for the two step-size values that price
-        takers send. ``guess`` is unused, because the best response includes its own guess.
+        """Return this round's message (demand and prices) for each of the agent's links and its group.
+
+        The two values from which price takers derive step sizes are sent as zeros. ``guess`` is unused,
+        because the best response includes its own guess.
         """
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
@@ -136,7 +139,10 @@ class Responder(Taker):
 
 
 class UnicastResponder(Responder):
-    """A best-responding unicast flow. The duality gap uses the mean quoted price of each link."""
+    """A unicast agent that plays best responses to the other agents' messages.
+
+    The duality gap uses the mean quoted price of each link.
+    """
 
     contract: UnicastContract
 
@@ -212,7 +218,9 @@ class MulticastResponder(Responder):
 
 
 class LinearResponder(Responder):
-    """A best-responding agent of the linear mechanism. The duality gap uses the mean quoted prices.
+    """An agent of the linear mechanism that plays best responses to the other agents' messages.
+
+    The duality gap uses the mean quoted prices.
 
     Prices of the pairs in a group start at 0: only their differences matter.
     """
@@ -266,8 +274,10 @@ class LinearResponder(Responder):
 
 
 def _pair(table: Mapping[AgentId, Quote], one: AgentId, two: AgentId) -> float:
-    """Return the net price of the constraint that two consecutive members of a group get equal amounts.
-    ``one`` pays it to its successor ``two``, and it is the mean of their quotes.
+    """Return the price per unit of a public good that agent ``one`` pays to ``two``, the next member of its
+    group.
+
+    This is the net price of the constraint that both get equal amounts, averaged over their two quotes.
     """
     up = 0.5 * (table[one][UP_NEXT] + table[two][UP_LAST])
     return up - 0.5 * (table[one][DOWN_NEXT] + table[two][DOWN_LAST])

@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes, Tables
     from vicinal.node.protocol.part import AgentId
 
-# The initial search grid, as multiples of the current demand and of the largest feasible amount.
+# The demands that the search tries first, as multiples of the agent's current demand and of its largest
+# feasible allocation.
 SCAN: tuple[float, ...] = (
     *np.logspace(-4.0, 4.0, 49).tolist(),
     *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
@@ -64,7 +65,9 @@ def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict
 
 
 def rest_of(contract: NetworkContract, every: Mapping[str, float]) -> float:
-    """Return the tightest limit on the demand scaling factor among the links that this agent does not use."""
+    """Return the largest factor by which demands can be scaled to fit the links that this agent
+    does not use.
+    """
     return min((limit for name, limit in every.items() if name not in contract.channels), default=FREE)
 
 

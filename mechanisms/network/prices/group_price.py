@@ -1,5 +1,7 @@
-"""Adjust personal price offsets until all agents that share a public good demand the same amount. One offset
-per agent replaces the separate prices for each pair of consecutive agents.
+"""Adjust each agent's personal surcharge or discount (its price offset) until all agents that share a public
+good demand the same amount of it.
+
+One offset per agent replaces the separate prices for each pair of consecutive agents.
 
 Demands depend only on the offset pi_i, the amount that member i pays per unit on top of its row prices. The
 offsets of a group sum to 0. An update is a FAST-PADR step on the constraint that all demands are equal,
@@ -66,8 +68,9 @@ class OffsetPrices:
         self._demands = None
 
     def announce(self) -> None:
-        """Apply momentum to get this round's offsets (``announced``) and their running sums (``pairs``). Call
-        this once per round.
+        """Compute this round's price offsets, including momentum. Call this once per round.
+
+        The offsets are stored in ``announced``, and their running sums in ``pairs``.
         """
         beta = 0.0
         if self._dynamics.fast:
@@ -78,8 +81,8 @@ class OffsetPrices:
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
 
     def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
-        """Return the four non-negative prices that an agent quotes for the inequalities that keep its amount
-        equal to those of the next and the previous member of its group.
+        """Convert the price offsets into the four non-negative prices that an agent sends to its group. These
+        prices keep its demand equal to those of the next and the previous member.
 
         They price x_m <= x_{m+1} and x_m >= x_{m+1}, first for the pair with the successor and then for the
         pair with the predecessor. The prices of a missing pair are 0.

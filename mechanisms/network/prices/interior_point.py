@@ -29,8 +29,10 @@ Unknowns = tuple[list[float], list[float], list[float], list[float], list[float]
 
 @dataclass(frozen=True, slots=True)
 class ValueCurvature:
-    """A quadratic approximation of a multicast receiver's surplus when its price changes by d. The surplus
-    changes by -demand * d + spread * d^2 / 2.
+    """A quadratic approximation of how a multicast receiver's surplus (utility minus payment) depends on its
+    price.
+
+    If the price changes by d, the surplus changes by -demand * d + spread * d^2 / 2.
 
     Attributes:
         price: P.
@@ -98,8 +100,10 @@ class Interior:
         self.price = [self.scale] * len(self._p.capacities)
 
     def _residuals(self) -> tuple[list[float], list[float], list[float], list[float]]:
-        """Return the residuals of four optimality conditions: stationarity in the receiver rates x and the
-        group rates m, and the equations that define the slack variables u and t.
+        """Return how far the current iterate is from satisfying each of four optimality conditions.
+
+        These are stationarity in the receiver rates x and in the group rates m, and the equations that define
+        the slack variables u and t.
         """
         r1 = [
             b.price - (x - b.demand) / b.spread - math.fsum(self._p.a[q] * self.mu[q] for q in pairs)
@@ -186,7 +190,9 @@ class Interior:
         return (x, m, u, mu, t, price) if min(*u, *mu, *t, *price) > 0.0 else None
 
     def _reach(self, change: Unknowns, most: float = 1.0) -> float:
-        """Return the largest step up to ``most`` that keeps all prices and slacks >= 0."""
+        """Return the largest step length, capped at ``most``, that keeps all prices and slack
+        variables >= 0.
+        """
         _, _, *positive = change
         for values, moved in zip((self.u, self.mu, self.t, self.price), positive, strict=True):
             for v, d in zip(values, moved, strict=True):
@@ -221,7 +227,8 @@ class Interior:
                     matrix[k][j] += factor
         for own, bend, weight in zip(self._p.of, self._bends, h, strict=True):
             for q in own:
-                # This diagonal term equals w - (a w)^2 / h, rearranged to avoid cancellation for large w.
+                # This form of the diagonal entry, w - (a w)^2 / h, avoids subtracting two nearly equal
+                # numbers.
                 others = math.fsum(a[p] * a[p] * w[p] for p in own if p != q)
                 matrix[group[q]][group[q]] += w[q] * (1.0 / bend.spread + others) / weight
                 for p in own:

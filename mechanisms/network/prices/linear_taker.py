@@ -57,8 +57,10 @@ class LinearTaker(Taker):
                 self.ties |= {UP_LAST: RowPrice(dynamics, 0.0), DOWN_LAST: RowPrice(dynamics, 0.0)}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return this round's message for each of the agent's constraints and for its group. Each holds the
-        demand, the price (four prices for the group), and two values for step sizes, s and 1/|v''|.
+        """Return this round's message for each of the agent's constraints and for its group.
+
+        Each holds the demand, the price (four prices for the group), and the two step-size values described
+        in ``taker``.
         """
         contract = self.contract
         own = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}
@@ -68,8 +70,8 @@ class LinearTaker(Taker):
             self.offsets.announce()
             four = self.offsets.quoted(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
-        # Four inequalities tie this agent's amount to its neighbours' in the group. Its coefficient is 1 in
-        # the two that bound its amount from above, and -1 in the other two.
+        # Four inequalities keep this agent's allocation equal to those of the adjacent group members. The
+        # allocation has coefficient 1 in the two upper bounds, and -1 in the two lower bounds.
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
         self._ask(math.fsum(terms))
@@ -88,8 +90,10 @@ class LinearTaker(Taker):
         return self.contract.read(tables)
 
     def update(self, tables: SeenRows) -> float:
-        """Update each constraint's price by its excess demand, and the prices within the agent's group by the
-        differences between its members' demands. Return the largest relative residual.
+        """Update the agent's prices, and return the largest relative mismatch that the demands still have.
+
+        A constraint's price responds to its excess demand. The prices within the agent's group respond to the
+        differences between the members' demands.
         """
         worst = 0.0
         for name, price in self.prices.items():

@@ -213,7 +213,7 @@ class MulticastNewton(Taker):
         c, mu = self.contract, self._prices
         self._ask(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
         clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
-        # Demanding 0 costs nothing, so only rounding can make the surplus negative.
+        # Clip the surplus at 0. Only rounding can make it negative, because demanding 0 costs nothing.
         surplus = max(0.0, c.valuation.value(self.demand) - self.price * self.demand)
         rho = guess if c.strong else 0.0
         entries: dict[str, Quote] = {}
@@ -224,8 +224,8 @@ class MulticastNewton(Taker):
         return entries
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the link data (capacity, and the receivers' demands and prices) that this agent floods to
-        the network. It does so for each link on which it has the smallest id.
+        """Return the link data (capacity, demands and prices) that this agent floods to the network. Each
+        link is reported by its receiver with the smallest id.
         """
         found: dict[str, tuple[Any, ...]] = {}
         for name, link in self.contract.links.items():
@@ -253,8 +253,8 @@ class MulticastNewton(Taker):
         self._following = {name: moved[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:
-        """Switch to the prices that ``learn`` computed. Return how far this round's demands are from clearing
-        the agent's links, as the largest residual relative to capacity.
+        """Adopt the prices that ``learn`` computed. Return the largest mismatch between demand and capacity
+        on the agent's links, relative to capacity.
         """
         worst = 0.0
         for name, link in self.contract.links.items():

@@ -51,7 +51,9 @@ class MulticastTaker(Taker):
         return entries
 
     def update(self, tables: Tables) -> float:
-        """Update each link's prices by a projected gradient step, and return the largest residual."""
+        """Update each link's prices by a projected gradient step. Return the largest remaining mismatch
+        between demand and capacity.
+        """
         worst = 0.0
         for name, link in self.contract.links.items():
             table = tables[name]

@@ -39,7 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 LEAST_PART = 0.05
-# A trial point is accepted if it achieves this fraction of the decrease that the model predicts.
+# A Newton step is accepted if it lowers the dual function by at least this fraction of the predicted
+# decrease.
 GAIN = 0.1
 # When deciding whether to accept a Newton step, allow this relative rounding error in the dual function.
 ROUNDINGS = 8.0 * sys.float_info.epsilon

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PricedConstraint:
-    """A constraint that has a price. It is either a capacity limit, sum A_j y_j <= c, or the requirement that
-    two agents sharing a public good demand the same amount.
+    """A constraint that has a price. It is either a capacity limit, or the requirement that two agents
+    sharing a public good demand the same amount of it.
 
     Attributes:
         channel: the channel whose table contains all its members.
@@ -75,23 +75,25 @@ class NewtonTaker(Taker):
         """
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return this round's message for each link or group. It is the agent's quote followed by whether its
-        demand is at a bound, its inverse curvature 1/|v''|, and its surplus.
+        """Return this round's message for each of the agent's links and for its group.
+
+        After the demand and prices, it holds whether the demand is at a bound, the inverse curvature of the
+        agent's utility, and the agent's surplus.
         """
         c = self.contract
         own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
         self._ask(math.fsum(a * self._prices[n] for n, a in own.items()))
         clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
-        # The surplus is measured against the minimum demand, which the agent can always choose. Only rounding
-        # can therefore make it negative.
+        # Clip the surplus at 0. It is the gain over the minimum demand, which the agent can always choose, so
+        # only rounding can make it negative.
         gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
         surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
         tail = (clipped, self.spread, surplus)
         return {name: (*quote, *tail) for name, quote in self._quotes(guess).items()}
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the summaries (price, excess demand and curvature) that this agent floods to the network. It
-        summarises each constraint in which it has the smallest id.
+        """Return the summaries (price, excess demand and curvature) that this agent floods to the network.
+        Each constraint is summarised by its agent with the smallest id.
         """
         found: dict[str, tuple[Any, ...]] = {}
         for name, p in self._priced.items():

@@ -102,7 +102,7 @@ def minimise(
 def _polished(
     bends: list[ValueCurvature], pairs: Pairs, mu: list[float], m: list[float], price: list[float]
 ) -> list[float]:
-    """Refine the prices mu by solving the active constraints as linear equations.
+    """Refine the receivers' prices (mu) by solving the active constraints as linear equations.
 
     With x = y + s (P - sum of a mu), these are a x = m where mu > 0 and, on each link with lambda > 0, sum of
     m = c and sum of mu = lambda in every group.

@@ -62,8 +62,10 @@ def project(
 def _level(
     line: Sequence[tuple[float, str]], points: Mapping[str, float], scales: Mapping[str, float], price: float
 ) -> tuple[float, float]:
-    """Find the shift nu at which one group's prices, max(0, point + scale * nu), sum to ``price``. Return nu
-    and the right derivative of that sum with respect to nu.
+    """Find how far to shift the prices of one multicast group so that they sum to the link's ``price``.
+
+    With shift nu, each price is max(0, point + scale * nu). Return nu and the right derivative of the sum
+    with respect to nu.
     """
     total_u = total_g = 0.0
     for k, (_, i) in enumerate(line):
@@ -133,8 +135,8 @@ class RingPrices:
         return self.announced
 
     def in_use(self, member: str) -> bool:
-        """Return whether this link counts towards the receiver's step sizes. With the rule "fast", it counts
-        only if it is overloaded or the receiver's price is positive; with other rules it always counts.
+        """Return whether to include this link when computing the receiver's step sizes. The price rule "fast"
+        includes only links that are overloaded or charge the receiver; other rules include all links.
         """
         return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
 
@@ -176,12 +178,13 @@ class RingPrices:
         load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
         excess = self._dynamics.excess(load, self._capacity)
         if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
-            new = dict(z)  # rounding in the projection must not put a price on a link that is exactly full
+            # Keep the prices, so that rounding cannot put a price on a link that is exactly full.
+            new = dict(z)
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
-            # Reset the momentum if prices reversed direction, or if demand already matches capacity. A whole
-            # range of prices may give that match, and rounding must not decide where in it they stop.
+            # Reset the momentum if prices reversed direction, or if demand already matches capacity. In the
+            # second case many prices may be valid, and momentum would let rounding decide among them.
             if turned < 0.0 or (
                 self._dynamics.corners and any(z.values()) and residual <= NOISE * self._capacity
             ):

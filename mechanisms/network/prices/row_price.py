@@ -68,8 +68,10 @@ class Dynamics:
         return self.rule == "fast"
 
     def excess(self, load: float, capacity: float) -> float:
-        """Return the excess demand, load - capacity. If ``corners`` is set, a difference within rounding
-        error becomes 0, so that an exactly full link counts as full in any unit.
+        """Return the excess demand, load - capacity.
+
+        If ``corners`` is set, a difference within rounding error becomes 0, so that an exactly full link
+        counts as full in any unit.
         """
         return 0.0 if self.corners and abs(load - capacity) <= _TIE * capacity else load - capacity
 
@@ -144,7 +146,9 @@ class RowPrice:
         self._dynamics, self._before, self._counter, self._load = dynamics, self.price, 1.0, None
 
     def announce(self) -> float:
-        """Return the price z to quote in this round. Call this once per round."""
+        """Return the link price that agents use in this round, including momentum. Call this once
+        per round.
+        """
         if not self._dynamics.fast:
             self.announced = self.price
             return self.price
@@ -154,8 +158,8 @@ class RowPrice:
         return self.announced
 
     def in_use(self) -> bool:
-        """Return whether this constraint counts towards its users' step sizes. With the rule "fast", it
-        counts only if it is overloaded or has a positive price; with other rules it always counts.
+        """Return whether to include this constraint when computing its users' step sizes. The price rule
+        "fast" includes only overloaded or positively priced constraints; other rules include all.
         """
         return not self._dynamics.fast or self.announced > 0.0 or self.busy
 

@@ -38,14 +38,14 @@ if TYPE_CHECKING:
 
     Replica = RowPrice | RingPrices | OffsetPrices
 
-# The relative rounding error of a duality gap, in units in the last place (ulp): 1.5 for each of two utility
-# values, and 1 for the price.
+# A bound on the relative rounding error of the duality gap. It allows 1.5 machine epsilons for each of two
+# utility values, and one for the price.
 ROUNDINGS = 4.0 * sys.float_info.epsilon
 # The proximal step is shortened by this factor, because the convergence proof needs the product of the primal
 # and dual step sizes to be strictly below 1.
 HOLD = 0.99
-# Step sizes divide by the utility's curvature, which underflows to 0 when the utility saturates. This is a
-# lower bound on that curvature, relative to the problem's scale.
+# A lower bound on the curvature of an agent's utility, relative to the problem's scale. It prevents division
+# by zero in the step sizes when the utility is so flat that its curvature underflows.
 _FLATTEST = 1e-150
 
 
@@ -70,7 +70,11 @@ class GapContribution:
     precise: bool = False
 
     def missed(self, x: float) -> float:
-        """Return B(x), the surplus lost by getting x instead of the ideal amount. B is convex and >= 0."""
+        """Return the surplus (utility minus payment) that the agent loses by getting ``x`` instead of its
+        preferred allocation.
+
+        This loss, called B(x), is convex and >= 0.
+        """
         v = self.valuation
         if self.precise:
             return _gain(v, x, self.ideal)[0] - self.price * (self.ideal - x)
@@ -122,16 +126,18 @@ class Taker(ABC):
 
     @abstractmethod
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return this round's message for each of the agent's links: its quote (demand and prices), followed
-        by two values for step sizes, s and 1/|v''|. Call this once per round.
+        """Return this round's message for each of the agent's links. Call this once per round.
+
+        A message holds the demand and prices, then the two step-size values described in the module
+        docstring.
 
         Args:
             guess: the agent's guess rho of the common factor, which is the previous step's factor.
         """
 
     def read(self, tables: Tables) -> Any:
-        """Convert the quotes received on each link to the input of ``claim`` and ``update``. By default they
-        are unchanged; subclasses may keep only their sums.
+        """Prepare the messages received about each link for ``claim`` and ``update``. By default the messages
+        are returned unchanged; subclasses may keep only their totals.
         """
         return tables
 
@@ -157,7 +163,7 @@ class Taker(ABC):
         """
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the quotes to send in the last exchange of a run, which determines the taxes. Subclasses may
+        """Return the demand and prices to send at the end of a run, which determine the taxes. Subclasses may
         change the prices, but the protocol ignores changes to the demand.
 
         Args:
@@ -204,8 +210,8 @@ class Taker(ABC):
             self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
             return
         if self.dynamics.held:
-            # Average the price sensitivity over a range of amounts. With ``corners`` the range starts above
-            # 0, where the marginal utility may be infinite or far above every price.
+            # Average the demand's sensitivity to price over a range of allocations. If ``corners`` is set,
+            # leave out allocations near 0, where the marginal utility may be huge or infinite.
             low, high = 0.5 * contract.equal_share if contract.corners else 0.0, contract.highest
             self.spread = (high - low) / max(
                 valuation.slope(low) - valuation.slope(high), _FLATTEST * contract.money / high
@@ -218,9 +224,9 @@ class Taker(ABC):
         if contract.corners:
             curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
             if self.dynamics.rule != "newton" and self.demand in (contract.lowest, contract.highest):
-                # A demand at a bound does not react until the price reaches the marginal utility, so raise
-                # the curvature in proportion to that distance. Otherwise an agent that is priced out by a
-                # wide margin would slow down the price of every link on its route.
+                # A demand at a bound ignores small price changes. Report it as less sensitive the further the
+                # price is from the agent's marginal utility. Otherwise an agent that is priced out by a wide
+                # margin would slow down the price updates on all its links.
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class UnicastTaker(Taker):
-    """A price-taking unicast flow."""
+    """A unicast agent that takes link prices as given when choosing its demand."""
 
     contract: UnicastContract
 
@@ -28,8 +28,10 @@ class UnicastTaker(Taker):
         self.prices = {name: RowPrice(dynamics, link.capacity) for name, link in contract.links.items()}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return this round's message for each of the agent's links. It holds the demand, the link's price,
-        the guessed demand scaling factor, and two values for step sizes, s and 1/|v''|.
+        """Return this round's message for each of the agent's links.
+
+        It holds the demand, the link's price, the guessed demand scaling factor, and the two step-size values
+        described in ``taker``.
         """
         own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
         z = {name: price.announce() for name, price in self.prices.items()}
@@ -43,7 +45,9 @@ class UnicastTaker(Taker):
         return self.contract.read(tables)
 
     def update(self, tables: Seen) -> float:
-        """Update each link's price by its excess demand, and return the largest residual."""
+        """Update each link's price by its excess demand. Return the largest remaining mismatch between demand
+        and capacity.
+        """
         worst = 0.0
         for name, link in self.contract.links.items():
             sums = self.contract.sums(name, tables)

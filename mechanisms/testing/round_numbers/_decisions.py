@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-# The tolerance for lottery probabilities is loose, because they average a finite number of auctions.
+# The allowed error in lottery probabilities. It is loose, because they are averages over finitely many
+# auctions.
 _LOTTERY_TOLERANCE = 0.02
 
 

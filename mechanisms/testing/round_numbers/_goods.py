@@ -93,7 +93,8 @@ def build_types(sampler: Sampler) -> Case:
         price = _find_monopoly_price(types, len(theta), cost)
     else:
         price = bisect(lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1])
-    # The valuation t x - x^2/4 has no free scale, so multiplying amounts by k multiplies money by k^2.
+    # Scale money by the square of the factor that scales the good. The valuation's quadratic coefficient is
+    # fixed, so the two units cannot be chosen independently.
     units = ((1e9, 1e18), (1e-6, 1e-12))
     return Case(sampler.name, scenario, {i: demand(price, t) for i, t in theta.items()}, units)
 
@@ -114,6 +115,7 @@ def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping
 
 def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> float:
     """Return the price that maximises the seller's profit, summed over all combinations of the agents' types.
+
     Profit is concave between consecutive type values, so each such interval is searched separately.
     """
 

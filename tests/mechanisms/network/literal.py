@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 
 def off_equilibrium(p: Sequence[float], z: Sequence[float], i: int, c: float, eta: float) -> float:
-    """Return the refund f_i of thesis (3.28) and (3.29) as literal double sums, with z_k = A_lk y_k."""
+    """Return an agent's tax refund, computed with the double sums printed in thesis equations 3.28 and 3.29.
+
+    Each load z_k is agent k's coefficient A_lk times its demand y_k.
+    """
     n = len(p)
     others = [j for j in range(n) if j != i]
     pbar = sum(p[j] for j in others) / (n - 1)
@@ -45,7 +48,9 @@ def off_equilibrium(p: Sequence[float], z: Sequence[float], i: int, c: float, et
 
 
 def matrices(contracts: Mapping[str, UnicastContract]) -> tuple[np.ndarray, np.ndarray]:
-    """Return a unicast problem's matrix A (sorted links by sorted agents) and its capacities c."""
+    """Return a unicast problem's coefficient matrix and link capacities. The matrix has one row per link and
+    one column per agent, both sorted.
+    """
     links = {name: link for c in contracts.values() for name, link in c.links.items()}
     agents, names = sorted(contracts), sorted(links)
     matrix = np.array([[links[name].coefficients.get(i, 0.0) for i in agents] for name in names])

@@ -101,8 +101,8 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     tables, added = played(flooding), played(adding)
     assert all(r.satisfied for r in added.results.values())
     assert without_depth(tables) == without_depth(added)
-    # Agents c and d take part in constraint "one" because they are in a group with b. Its sums thus travel
-    # four hops along a - r - b - c - d, and four hops back.
+    # Agents c and d take part in constraint "one" because they are in a group with b. The constraint's totals
+    # therefore travel four hops along a - r - b - c - d, and four hops back.
     assert {r.depth for r in added.results.values()} == {8}
     seen = set()
 
@@ -247,7 +247,7 @@ def test_malformed_sums_are_not_accepted(told, src, good):
 
 
 def rounds_of(words, result):
-    """Run a dummy exchange that sends one of the given messages per round."""
+    """Run a dummy protocol that sends one of the given messages per round."""
     heard = []
     for word in words:
         said = yield Say(to={"b": word}, kind="x", accepts_told=lambda told, src: type(told) is str)

@@ -118,7 +118,7 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
         assert found == pytest.approx(x.tolist(), rel=1e-10, abs=1e-12)
 
 
-# The first seeds that satisfy assumption (A4): two agents get a positive share on every link.
+# The first seeds whose optimum gives two or more agents a share of every link, as the thesis assumes (A4).
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
 def test_fast_play_settles_on_random_networks(seed):
     contracts = instances.random_unicast(seed)
@@ -128,7 +128,8 @@ def test_fast_play_settles_on_random_networks(seed):
 
 
 def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_certified():
-    # Assumption (A4) fails: only one agent demands anything on link l, so the published rule never fills it.
+    # Only one agent demands anything on link l. The thesis excludes this case (A4), and its allocation rule
+    # never fills the link.
     link, other = (
         LinkConstraint("l", 1.0, {"a": 1.0, "b": 1.0}),
         LinkConstraint("m", 1.0, {"b": 1.0, "c": 1.0}),

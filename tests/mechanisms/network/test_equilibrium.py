@@ -109,8 +109,8 @@ def test_local_public_goods_end_balanced_and_nobody_deviates():
 
 
 def test_an_eta_that_is_too_large_leaves_no_equilibrium():
-    """Test that an agent gains by leaving capacity unused if the weight eta of the non-concave tax term for
-    unused capacity is large (erratum E2).
+    """Test that an agent gains by leaving capacity unused if eta is too large (erratum E2). Eta weights the
+    tax term for unused capacity, which is not concave.
     """
     for eta, gains in ((0.02, False), (3.0, True)):
         contracts = instances.line(eta=eta)

@@ -140,7 +140,8 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                # An agent created with "padr" keeps prices per pair of group members, not offsets per member.
+                # With the price rule "padr", an agent stores one set of prices per pair of group members,
+                # instead of one price offset per member.
                 takers[i] = taker(c, Dynamics("padr"))
                 takers[i].follow(Dynamics("fast"))
         late = 0

@@ -55,7 +55,7 @@ def reason(parts):
 
         return run()
 
-    # Lockstep requires all agents to finish in the same round.
+    # The lockstep runner itself checks that all agents finish in the same round.
     lockstep.run({i: caught(i) for i in parts}, {i: p.hears for i, p in parts.items()})
     assert sorted(told) == sorted(parts)
     (said,) = set(told.values())

@@ -91,8 +91,8 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     first = path.move(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
-    # Each rejected trial price shortens the next step. The first rejections give more weight to agents whose
-    # demand is at a bound, and later ones double the Hessian.
+    # Each rejected Newton step makes the next one shorter. The first rejections raise the assumed price
+    # sensitivity of agents whose demand is at a bound, and later ones double the Hessian.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
     # A price that lowers the dual function is accepted, and the next step starts from it.
@@ -131,8 +131,8 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     contracts = getattr(instances, kind)()
     optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
     takers, kept = instances.newton_takers(contracts), []
-    # Agents report their surplus relative to their minimum demand, so add back the utility of the minimum
-    # demands. It is 0 in unicast.
+    # Add back the utility of the agents' minimum demands (0 in unicast), because agents report their surplus
+    # relative to those demands.
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
     for step in itertools.islice(play(takers), 15):
         path = takers["a1"]._path

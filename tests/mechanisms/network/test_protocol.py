@@ -54,7 +54,8 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
     steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
     more = (first.steps - 1) * (first.moves - 1) * first.depth
     assert ended.rounds > first.steps * (first.depth + first.diameter) + more
-    # The outcome is the third-to-last step if its accuracy was proved, and otherwise the second-to-last.
+    # The result comes from the third-to-last iteration if the agents proved its accuracy, and otherwise from
+    # the second-to-last.
     step = steps[-2 if first.satisfied else -1]
     tables, shares = settle(takers, step)
     for i, result in ended.results.items():

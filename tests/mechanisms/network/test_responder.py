@@ -58,8 +58,8 @@ def test_every_message_is_the_best_response_to_the_last_tables(kind):
     every = best_response.limits(contracts, one.tables)
     for i, c in contracts.items():
         own = {name: one.tables[name] for name in c.channels}
-        # An agent learns only the network's smallest demand scaling factor. It therefore knows the limit set
-        # by other links only if that is tighter than the limit set by its own.
+        # Each link limits the factor that scales all demands, and agents learn only the tightest limit. An
+        # agent therefore knows the other links' limit only when its own links allow more.
         mine = min(every[name] for name in c.channels if name in every)
         rest = least if (least := min(every.values())) < mine else FREE
         best = best_response.best_response(c, own, rest, best_response.MOST * c.highest)

@@ -1,5 +1,5 @@
-"""Test the settlement, the last exchange of a network run. With strong budget balance it must make the taxes
-sum to zero, without changing the allocation.
+"""Test the settlement, in which agents send their final demands and prices to determine the taxes. With
+strong budget balance the taxes must sum to zero, and the allocation must not change.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def test_taxes_with_strong_balance_add_up_to_rounding(name):
     _, results, kinds = played(name)
     assert all(r.satisfied for r in results.values())
     assert imbalance(results) <= 1e-14
-    # The final taxes take exactly one exchange of quotes (``depth`` rounds), at the end of the run.
+    # The settlement comes last, and takes the ``depth`` rounds needed to share demands and prices once.
     depth = next(iter(results.values())).depth
     assert kinds[-depth:] == ["settlement"] * depth
     assert kinds.count("settlement") == depth
@@ -93,7 +93,7 @@ def test_allocations_and_taxes_are_what_the_contract_makes_of_the_last_quotes(na
     for i, c in contracts.items():
         share = c.share({n: tables[n] for n in c.channels}, c.factor(least))
         assert c.factor(least) == results[i].factor
-        # The mean of a group's equal amounts may differ from them in the last bit.
+        # Allow for rounding: the mean of a group's equal allocations may differ from them in the last bit.
         assert share.allocation == pytest.approx(results[i].allocation, rel=3e-16)
         assert share.tax == results[i].tax
 
