@@ -22,7 +22,8 @@ _REDRAW_SECONDS = 0.2
 
 def _in_notebook() -> bool:
     ipython = sys.modules.get("IPython")
-    return ipython is not None and hasattr(ipython.get_ipython(), "kernel")
+    get_shell = getattr(ipython, "get_ipython", None)
+    return get_shell is not None and hasattr(get_shell(), "kernel")
 
 
 class _NotebookLine:

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from pathlib import Path
 
 import networkx as nx
 import numpy as np
@@ -35,7 +36,9 @@ def run(tmp_path, **options):
         pytest.param({"lockstep": False}, marks=pytest.mark.processes),
     ],
 )
-def test_the_values_equal_the_matrix_power(options, tmp_path):
+def test_the_values_equal_the_matrix_power(options, tmp_path, monkeypatch):
+    # A dependency installs a package called `tests`, which the agents would find before this one.
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     result = run(tmp_path, **options)
     by_node = {result.nodes[agent]: value for agent, value in result.values.items()}
     np.testing.assert_allclose([by_node[node] for node in GRAPH], expected(0.2), rtol=1e-13)

@@ -15,7 +15,7 @@ def test_the_comparison_is_independent_of_the_unit(unit):
 def test_zero_equals_zero_and_nothing_else():
     assert relative(0.0, 0.0) == 0.0
     assert relative(1e-300, 0.0) == math.inf
-    assert relative_difference([1e-15], [0.0], 10.0) == pytest.approx(1e-16, abs=0)
+    assert relative_difference([1e-15], [0.0], 10.0) == 1e-15 / 10.0
 
 
 @pytest.mark.parametrize("actual", [[math.nan, 1.0], [math.inf, 1.0], [1.0], 1.0])

@@ -19,7 +19,7 @@ COST = "{form='quadratic',slope=1.0}"
         (
             "two-sided-log-15",
             PLAYER % ("valuaton={}", COST, COST),
-            "ann.valuaton: .* valuation, cost, capacity ",
+            "ann.valuaton: .* valuation, cost, capacity, family",
         ),
         (
             "two-sided-log-15",

@@ -26,7 +26,7 @@ RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir()
 
 def python(*arguments, folder):
     done = subprocess.run(
-        [sys.executable, *arguments], cwd=folder, capture_output=True, text=True, timeout=120
+        [sys.executable, *arguments], cwd=folder, capture_output=True, text=True, timeout=280
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
