@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentConfig
 
-# ``_level`` returns this for a link that cannot fill any further, because all its users' shares are final.
+# Marks a link that can no longer limit anyone's share, because all its users' shares are final.
 UNLIMITED = sys.float_info.max
-# The relative tolerance for ties in progressive filling. Links that fill at dominant shares this close
-# together count as full in the same stage.
+# The relative tolerance for ties between links. As the agents' shares rise, links that become full at nearly
+# the same share are treated as filling together.
 TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
-# An agent's message about the links that it needs. Each entry holds a link, the fraction of that link used
-# per unit of dominant share, and the agent's final dominant share once that is known.
+# The format in which an agent states its needs. Its dominant share is the largest fraction that it uses of
+# any link. Each entry is (link, fraction used per unit of dominant share, final dominant share or None).
 _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
 
 
@@ -82,8 +82,8 @@ def fill(
 
 
 def _level(users: Sequence[tuple[float, float | None]]) -> float:
-    """Return the dominant share at which a link becomes full, if all users without a final share rise
-    together. Return ``UNLIMITED`` if the link has no such users.
+    """Return how high the dominant shares of a link's users can rise together before the link is full. Shares
+    that are already final do not rise. Return ``UNLIMITED`` if all are final.
     """
     rising = math.fsum(rate for rate, share in users if share is None)
     taken = math.fsum(rate * share for rate, share in users if share is not None)

@@ -23,12 +23,12 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
 
-# An agent that manages no requested link sends this as its capacity per user, so that it does not affect the
-# minimum.
+# A stand-in for infinity when agents compute the smallest capacity per user of any link. An agent sends it if
+# nobody has requested a link that it manages.
 NOTHING = sys.float_info.max
 _LINKS = many(TEXT)
-# The message format for truth = "nash": the links that each agent needs according to the sender, and the
-# capacities of the links that the sender manages.
+# The message format when agents report on one another (truth = "nash"). The sender lists the links that each
+# agent needs, and then the capacities of the links that it manages.
 _TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))
 
 

@@ -35,8 +35,8 @@ def by_dominance(supplies: Mapping[str, float], reports: Mapping[str, Links]) ->
 def by_witnesses(
     supplies: Mapping[str, float], reports: Mapping[str, Mapping[str, Links]]
 ) -> dict[str, float]:
-    """Return each agent's bandwidth under Plaut's mechanism 2, in which every agent reports the links that
-    each of the n agents needs.
+    """Return each agent's bandwidth under Plaut's mechanism 2, in which each of the n agents reports
+    everyone's needs.
 
     An agent loses 1/n of its amount for each agent whose self-report it contradicts. It gets nothing if it
     claims that another agent needs more links than that agent reports.

@@ -70,8 +70,8 @@ class NetworkDeviations(DeviationModel):
         return {agent: held(agent) for agent in agents}
 
     def naive(self, game: Game, liars: Mapping[str, Any]) -> Mapping[str, float]:
-        """Return the agents' payoffs if ``liars`` deviate under plain dual price iteration, a baseline for
-        comparison. Return {} if the baseline does not support this game or these strategies.
+        """Return the agents' payoffs when the agents in ``liars`` cheat in a baseline mechanism, plain dual
+        price iteration. Return {} if the baseline does not support this game or these strategies.
         """
         from vicinal.mechanisms.network.judging import naive_prices
 

@@ -106,8 +106,8 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
 
 
 def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
-    """Choose a relay for a link: the first of ``members`` whose removal would disconnect the others. Return
-    it in a list, which is empty if there is no such agent.
+    """Choose an agent to forward a link's messages: the first of ``members`` whose removal would disconnect
+    the others. Return it in a list, which is empty if there is no such agent.
     """
     for i in sorted(members):
         others = set(members) - {i}

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import GapContribution
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# The number of trailing values in an agent's message that serve only to compute step sizes. Cheating
-# strategies do not alter them. The price rule "newton" adds one more.
+# An agent's message ends with this many numbers that only determine the step size of price updates. Cheating
+# strategies leave them unchanged. The price rule "newton" adds one more.
 _TAIL = 2
 
 
@@ -69,7 +69,8 @@ class DeviatingTaker(Taker):
         if not lie.truth:
             side: Any = copy.copy(honest.contract)
             side.valuation = ReportedValuation(self.true, lie)
-            # A shallow copy is enough, because the stored link prices do not depend on the utility.
+            # Copy the honest agent and give the copy the false utility. A shallow copy is enough, because the
+            # stored link prices do not depend on the utility.
             self.inner = copy.copy(honest)
             self.inner.contract = side
         self.contract = self.inner.contract
@@ -129,11 +130,11 @@ class DeviatingTaker(Taker):
         return self.inner.summaries(tables)
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Validate a link summary as an honest agent does."""
+        """Validate received link data for a Newton price update, as an honest agent does."""
         return self.inner.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Process the link summaries as an honest agent does."""
+        """Process the link data for a Newton price update, as an honest agent does."""
         self.inner.learn(summaries)
 
     def update(self, tables: Any) -> float:

@@ -27,8 +27,8 @@ def agreement(
     rounds: int,
     summary: Callable[[str, Any], bool],
 ) -> Generator[Say, Heard, tuple[Numbers, dict[str, Packed]]]:
-    """Give every agent the summaries of all links, and the element-wise minimum of all agents' ``values``.
-    Both are flooded through the network.
+    """Flood the inputs of a Newton price update to all agents. Return the element-wise minimum of all agents'
+    ``values``, and a summary of each link's prices and demands.
 
     Every agent returns the same result if ``rounds`` is at least the diameter. Each agent broadcasts each
     summary once.

@@ -76,8 +76,8 @@ def plant(
 def sums_on_trees(
     branches: Mapping[str, Branch], own: Mapping[str, Sequence[float]], width: int, height: int, kind: str
 ) -> Generator[Say, Heard, dict[str, Partials]]:
-    """For each link that this agent uses or relays, sum the numbers that the link's users contribute. The
-    sums travel along a spanning tree and have no rounding error.
+    """Sum the numbers that a link's users contribute, along a spanning tree and without rounding error. Do
+    this for each link that this agent uses or forwards messages for.
 
     An agent at distance ``hops`` from the root sends its subtree's sums in round height - hops + 1, after its
     children have sent theirs. The root's totals then travel down the tree. All agents of a channel get the

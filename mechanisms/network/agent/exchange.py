@@ -22,13 +22,13 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 
-# The status code for "a user or relay of some link is absent from the network". Agents adopt the largest code
-# reported, so this takes precedence over code 1, "a message has not arrived yet".
+# The status code for a missing agent: one that uses a link, or forwards its messages, is not in the network.
+# Agents adopt the largest code reported, so this overrides code 1 ("a message has not arrived yet").
 ABSENT = 2.0
 
 
 class Unreachable(Exception):
-    """The agents that share a link cannot reach one another, even through the link's relay agents.
+    """The agents that share a link cannot reach one another, even through the agents that forward for them.
 
     Attributes:
         link: the name of the link if this agent is a member; otherwise empty.
@@ -53,7 +53,7 @@ class Contradiction(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ExchangePlan:
-    """The number of rounds, and the spanning trees, that agents use to share their demands and prices.
+    """How agents share their demands and prices: in how many rounds, and along which spanning trees.
 
     Attributes:
         reach: the rounds needed to flood all tables, the same at every agent; 0 if only sums are exchanged.
@@ -149,8 +149,8 @@ def exchange(
     kind: str,
     widths: Mapping[str, int],
 ) -> Generator[Say, Heard, Any]:
-    """Exchange quotes (demands and proposed prices) with the other users of this agent's links. For each
-    link, return either all quotes or their sums, whichever the agent's price rule ``me`` needs.
+    """Exchange quotes (demands and proposed prices) with the other users of this agent's links. Return each
+    link's quotes, or only their sums if those suffice to update prices.
 
     All members of a link get bit-identical values.
 
@@ -168,7 +168,7 @@ def exchange(
         )
         return me.read(_whole(flooded))
     contract = own.contract
-    # Multicast needs every quote, not just sums; see docs/networks-multicast.md.
+    # Multicast needs each agent's demand and prices, not just sums; see docs/networks-multicast.md.
     assert not isinstance(contract, MulticastContract)
     mine = {name: contract.parts(name, quotes[name]) for name in contract.summed}
     adding = sums_on_trees(wires.branches, mine, contract.terms, wires.height, kind)
@@ -193,7 +193,9 @@ def exchange(
 
 
 def _whole(flooded: FloodResult) -> Tables:
-    """Return the quotes that a flood collected for each link, or raise ``Withheld`` if one is missing."""
+    """Return the demands and prices that a flood collected for each link. Raise ``Withheld`` if an agent's
+    message is missing.
+    """
     for name, silent in flooded.missing.items():
         raise Withheld(
             f"link {name}: no quote arrived from {', '.join(silent)}; the sender or a forwarding "
@@ -203,8 +205,8 @@ def _whole(flooded: FloodResult) -> Tables:
 
 
 def _tables(own: LocalProblem) -> tuple[str, ...]:
-    """Return the names of the links and groups for which this agent needs every individual quote. Their
-    quotes are flooded even if the run otherwise exchanges only sums.
+    """Return the names of the links and groups for which totals are not enough. For these, the agent needs
+    every member's demand and prices, so they are always flooded.
     """
     contract = own.contract
     if isinstance(contract, MulticastContract):

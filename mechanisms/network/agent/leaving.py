@@ -55,8 +55,8 @@ def wired(
         pass
     else:
         return own, wires
-    # Treat absent neighbours as having left only if the setting on_down is "wait". With other settings, an
-    # absent neighbour may merely be silent.
+    # Treat absent neighbours as having left only if the run waits for unresponsive agents (on_down = "wait").
+    # Otherwise, an absent neighbour may merely be silent.
     known = part.absent if part.on_down == "wait" else ()
     told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}
@@ -77,7 +77,8 @@ def wired(
 def unwound(
     part: AgentConfig, own: LocalProblem, present: Collection[AgentId], left: Collection[AgentId]
 ) -> LocalProblem:
-    """Rebuild the agent's allocation and tax rule and its communication partners without the departed agents.
+    """Rebuild this agent's part of the problem after other agents have left. This updates its allocation and
+    tax rule and its communication partners.
 
     Args:
         part, own: the agent's configuration and its unrestricted local problem.

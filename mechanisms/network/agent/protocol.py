@@ -42,27 +42,31 @@ Snapshot = tuple[Any, ...]
 # A callback that receives a sequence number and the amount of the resource that the agent may now use.
 Use = Callable[[int, float], None]
 
-# These limits end a run that makes no progress. Agents give up if STALLED price updates do not bring the
-# duality gap below FALLEN times its best value. All agents know the same gap, so they stop together.
-# A run stalls if its tolerance is below rounding error, or if the optimum gives a whole link to one agent,
-# which the thesis excludes. Updates by the rule "fast" do not count, because it has no convergence proof.
+# Agents give up on a run that makes no progress for STALLED price updates. Progress means that the duality
+# gap falls below FALLEN times its best value. All agents know the same gap, so they stop together. Updates by
+# the price rule "fast" do not count, because it has no convergence proof. A run stalls if its tolerance is
+# below rounding error, or if the optimum gives a whole link to one agent (a case that the thesis excludes).
 STALLED, FALLEN = 600, 0.999
-# Under the fallback price rule, the duality gap must fall to this fraction of its best value to count as
-# progress. The looser limit FALLEN could keep a slow run going for millions of price updates.
+# A stricter test of progress, used after agents fall back to provably convergent price updates: the duality
+# gap must fall to this fraction of its best value. The usual fraction, FALLEN, could keep a slow run going
+# for millions of updates.
 _FALLEN_IN_FALLBACK = 0.9
-# The number of price updates without progress before agents switch to the fallback price rule. It is large
-# because, near an optimum at a bound, the duality gap can stay level for hundreds of useful updates.
+# After this many price updates without progress, agents fall back to a provably convergent price rule. The
+# number is large because useful updates can leave the duality gap flat hundreds of times in a row, if an
+# optimal allocation is at a bound.
 _CORNER_PATIENCE = 1000
-# With the stopping rule "observed", agents stop once the mismatch between demand and capacity has been below
-# QUIET times the tolerance for QUIET_MOVES consecutive price updates. A single update is not enough, because
-# the error can rise again.
+# The stopping rule "observed" ends a run when demand has matched capacity for QUIET_MOVES consecutive price
+# updates. A match is a difference below QUIET times the tolerance. One match is not enough, because the
+# difference can grow again.
 QUIET, QUIET_MOVES = 0.1, 5
-# These limits detect that rounding error prevents a proof of accuracy: the duality gap is below BARE times
-# the rounding error times the number of agents, and has not fallen for SETTLED price updates. An agent then
-# reports the status UNPROVABLE instead of 1 (proved), so that all agents stop without claiming a proof.
+# Rounding error can make it impossible to prove a result accurate. An agent concludes this when the duality
+# gap is tiny and has not fallen for SETTLED price updates. Tiny means below BARE * rounding error * number of
+# agents. The agent then reports the status UNPROVABLE instead of 1 (proved), and all agents stop without
+# claiming a proof.
 BARE, SETTLED, UNPROVABLE = 16.0, 60, 0.5
-# The maximum fraction of an agent's payments that may remain unrefunded when the run stops. It is far below
-# the budget balance tolerance of 1e-9, because that tolerance is relative to the smaller net taxes.
+# Taxes sum to zero only if all payments are refunded. A run may stop once at most this fraction of each
+# agent's payments is unrefunded. The fraction is far below the budget balance tolerance (1e-9), because that
+# tolerance applies to net taxes, which are smaller than the payments.
 UNSETTLED = 1e-11
 
 
@@ -201,8 +205,8 @@ def network(
         say.record = measured(last, in_use, residual, step, depth, agents, diameter)
         heard = yield say
         tables = yield from onwards(exchanging, heard)
-        # Every other user of this agent's links has sent a message since the last allocation was computed,
-        # and so has already reduced its usage if it had to. This agent can now safely increase its own usage.
+        # It is now safe for this agent to raise its usage to its last allocation. The other users of its
+        # links lower their usage before they send a message, and all their messages have just arrived.
         in_use = last.share.allocation if last is not None else 0.0
         use(2 * step, in_use)
 
@@ -224,13 +228,15 @@ def network(
         gap, rounded = FREE, False
         if last is not None:
             gap, largest, tolerance = -part_of_gap * agents, -size, stopping["tolerance"]
-            # The tolerance is relative to the largest optimal allocation, which is unknown. The largest
-            # current allocation may exceed it by the allowed error, so divide by 1 + tolerance.
+            # Convert the relative tolerance to an absolute error. The tolerance refers to the largest optimal
+            # allocation, which is unknown, so use the largest current one. Divide it by 1 + tolerance,
+            # because it may be too high by that factor.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
             accurate = float(last.claim.holds(gap, error) if by_proof else settled)
             if corners:
-                # Rounding error at the agent with the largest utility can dominate the duality gap and hide
-                # another agent's error. In that case, use the price residuals to decide when to stop.
+                # If the duality gap is down to rounding error, decide when to stop by how well demand matches
+                # capacity. The gap is then a poor guide: rounding in the largest utility can hide another
+                # agent's real error.
                 rounded = gap <= BARE * agents * -numbers[4]
                 exhausted = rounded and quiet >= SETTLED
             else:
@@ -247,7 +253,7 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            # Return the outcome of an earlier iteration, or of this one if it is the first.
+            # Accuracy is checked with a delay, so return an earlier iteration's outcome if there is one.
             final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
@@ -284,11 +290,12 @@ def network(
         before, last = last, ended
         residual = me.update(tables)
         quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
-        # Note whether prices have converged now, before the extra price updates below change ``quiet``.
+        # Record whether prices have converged at this point, before the extra price updates below.
         settled = quiet >= QUIET_MOVES
         guess = factor
-        # Update prices several more times without agreeing on the factor that scales all demands. Prices do
-        # not depend on that factor, and flooding it can take much longer than an update.
+        # Make extra price updates, which need only messages among each link's users. Skip the network-wide
+        # agreement on how to scale demands to the capacities: prices do not depend on it, and it can take
+        # much longer than an update.
         for _ in range(moves - 1):
             more = yield from exchange(part, own, me, wires, me.announce(guess), "prices", own.widths)
             residual = me.update(more)
@@ -318,8 +325,8 @@ def moves_for(depth: int, diameter: int) -> int:
 
 
 def settlement(me: Taker, final: CompletedStep) -> dict[str, Quote]:
-    """Return the agent's quote (demand and prices) for each of its links in the settlement, the last exchange
-    of a run, which determines the taxes.
+    """Return the demand and prices that the agent sends for each link at the end of a run. This last
+    exchange, the settlement, determines the taxes.
 
     A deviating agent may change its prices and its guess, but not its demand, which determines allocations.
     """

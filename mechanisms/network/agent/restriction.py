@@ -48,8 +48,8 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # This agent may have taken part in a constraint only through another member of its group. If that
-        # member has left and this agent is one of the constraint's relays, keep forwarding its messages.
+        # An agent can drop out of a constraint when the member of its group that used it leaves. If the agent
+        # is listed as a relay for that constraint, it must still forward the others' messages.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {
@@ -109,8 +109,8 @@ def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 def _carriers(
     users: Collection[str], groups: Mapping[str, Collection[str]], there: Collection[str]
 ) -> tuple[dict[str, list[str]], set[str]]:
-    """Return the groups that still affect a constraint when only the agents in ``there`` remain. Also return
-    the agents that affect it: its users and the other members of those groups.
+    """Return the groups and agents that a constraint involves once only the agents in ``there`` remain. It
+    involves its users, and everyone who shares a public good (is in a group) with a user.
     """
     left = {name: _those(members, there) for name, members in groups.items()}
     kept = {
@@ -128,8 +128,8 @@ def _without_idle(
     ceiling: float | None,
     before: Mapping[str, Facts],
 ) -> dict[str, Facts]:
-    """Drop each link on which this agent is the last remaining user, if the agent's other limits already keep
-    it within that link's capacity.
+    """Drop redundant links. A link is redundant if this agent is its last user and the agent's other limits
+    already prevent an overload.
 
     No link is dropped with Newton prices, where other agents know this agent's route, or in multicast, which
     counts groups. A link that already had a single user in ``before`` is also kept.

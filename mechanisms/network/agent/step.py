@@ -38,7 +38,9 @@ class CompletedStep:
 
 
 def judged(played: CompletedStep, gap: float, proved: float) -> CompletedStep:
-    """Return a copy of the step with the network's duality gap and the proof status filled in."""
+    """Return a copy of an iteration's outcome that records its duality gap and whether it was proved
+    accurate.
+    """
     return replace(played, gap=gap, proved=proved)
 
 
@@ -91,7 +93,8 @@ def packed_step(played: CompletedStep | None) -> tuple[Any, ...] | None:
 
 
 def restored(contract: NetworkContract, resume: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Return the snapshot with its last two elements unpacked into ``CompletedStep`` objects.
+    """Decode a snapshot so that an agent can resume. The outcomes of the last two iterations become
+    ``CompletedStep`` objects; the other values are unchanged.
 
     Args:
         contract: the contract whose valuation the agent uses in its accuracy proofs.

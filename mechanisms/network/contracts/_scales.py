@@ -36,8 +36,8 @@ class ScaledContract:
     _relative: Collection[str] = ()
 
     def propose_scales(self) -> tuple[float, float]:
-        """Return this agent's proposals for the two numbers that scale the tax penalties: an upper estimate
-        of a link's worth in money, and the inverse concavity of the agent's utility.
+        """Propose two numbers that adapt the tax penalties to the problem's units. The first is an upper
+        estimate of a link's worth in money. The second measures how nearly linear the agent's utility is.
 
         These are M and 1/B in the class docstring. The agents adopt the largest proposal for each.
         """
@@ -47,8 +47,8 @@ class ScaledContract:
         return money, 1.0 / (bend * x) if bend * x > 1.0 / FREE else 0.0
 
     def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
-        """Store the agreed numbers that scale the tax penalties; see ``propose_scales``. Only the penalty
-        weights named in ``relative`` will be scaled.
+        """Adapt the tax penalties to the problem's units, using the numbers that the agents agreed on (see
+        ``propose_scales``). Only the penalty weights named in ``relative`` are adapted.
         """
         if all(agreed):  # Ignore scales of 0. They mean that no agent values anything, so all prices stay 0.
             self.money, self.concavity, self._relative = agreed[0], 1.0 / agreed[1], relative
@@ -58,7 +58,7 @@ class ScaledContract:
         return capacity * capacity / self.money if "eta" in self._relative else 1.0
 
     def slack_unit(self, size: float) -> float:
-        """Return the multiplier that converts the tax weights for unused capacity to the problem's units.
+        """Return a unit conversion factor for the tax terms that depend on unused capacity (slack).
 
         The weights are eta and xi. ``size`` is the largest possible unused capacity, or its square for a tax
         term that is quadratic in unused capacity.
@@ -69,7 +69,7 @@ class ScaledContract:
 
     @property
     def guess_unit(self) -> float:
-        """The multiplier that converts the tax weight zeta to the problem's units. Zeta weights the penalty
-        for wrongly guessing the factor that scales all demands.
+        """The unit conversion factor for the tax weight zeta. Each agent guesses how much demands will be
+        scaled to fit the capacities, and zeta weights the penalty for a wrong guess.
         """
         return self.concavity if "zeta" in self._relative else 1.0

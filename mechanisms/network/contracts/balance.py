@@ -26,8 +26,8 @@ def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> fl
 
 
 def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]:
-    """Sum the other agents' prices, their loads, and powers and products of the two. The refund formula
-    ``everywhere`` takes these eight correctly rounded sums as input.
+    """Return the eight sums that the function ``everywhere`` needs to compute an agent's refund. They are
+    correctly rounded sums of the other agents' prices and loads, and of their powers and products.
 
     Args:
         prices, loads: p_j and z_j of all other agents, in the same order.
@@ -74,8 +74,8 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weigh
     inside = p1 * fp - fpp
     outside = two_prices * f - inside
     squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
-    # Each remaining term multiplies the prices of one pair of agents by the loads of another pair. Sum the
-    # terms separately for pairs that have two agents, one agent or no agent in common.
+    # The rest of the refund consists of terms price_i * price_j * load_k * load_l. Sum them in three classes,
+    # by whether the agent pairs {i, j} and {k, l} share two agents, one or none.
     both = 0.5 * (pz * pz - ppzz)
     one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
     none = two_prices * 0.5 * (z1 * z1 - z2) - one - both

@@ -64,7 +64,7 @@ class NetworkContract(Protocol):
 
     @property
     def corners(self) -> bool:
-        """Whether the rule supports optima that the thesis excludes, such as a link with only one user."""
+        """Whether this tax rule handles corner cases that the thesis excludes, such as single-user links."""
 
     @property
     def equal_share(self) -> float:
@@ -72,8 +72,8 @@ class NetworkContract(Protocol):
 
     @property
     def money(self) -> float:
-        """A sum of money that scales the tax penalties. It is the agents' common upper estimate of any link's
-        price times its capacity.
+        """The scale of the tax penalties, in money. It is an upper estimate of price times capacity on any
+        link, and all agents use the same value.
         """
 
     def limits(self, tables: Tables) -> Mapping[str, float]:
@@ -83,7 +83,9 @@ class NetworkContract(Protocol):
         ...
 
     def factor(self, least: float) -> float:
-        """Return the factor that scales all demands, given the smallest factor that any link allows."""
+        """Return the factor by which all demands are multiplied to fit the capacities. ``least`` is the
+        factor that the tightest link allows.
+        """
         ...
 
     def exact(self, least: float) -> float:

@@ -34,14 +34,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Indices into an agent's message. A message about a constraint holds the demand (Y) and the price (P).
-# A message to the agent's group holds four prices that keep consecutive members' allocations equal. UP prices
-# "the earlier member gets no more than the later one", and DOWN prices the reverse. NEXT refers to the
-# agent's successor in the group, and LAST to its predecessor.
+# Indices into an agent's messages. A message about a constraint holds a demand (Y) and a price (P). Agents
+# that share a public good must get equal amounts, so they also send their group four prices. For two
+# consecutive members, UP is the price of the constraint "first amount <= second amount", and DOWN that of
+# ">=". NEXT pairs the agent with its successor, and LAST with its predecessor.
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
-# The sums of powers of prices and loads that the refund formula ``balance.everywhere`` takes, in order.
+# The totals that ``balance.everywhere`` needs to compute a tax refund, in the order that it expects.
 POWER_SUMS = (
     row_sums.PRICE,
     row_sums.PRICE2,
@@ -152,8 +152,8 @@ class LinearContract(ScaledContract):
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
     def read(self, tables: Tables) -> SeenRows:
-        """Replace the individual quotes for each constraint by their sums, and leave the quotes of the
-        agent's group unchanged. The other methods accept either quotes or sums.
+        """Condense the received demands and prices into totals for each constraint. Messages about the
+        agent's public good stay as they are. The other methods accept either form.
         """
         return {
             name: self.sums(name, tables) if name in self.rows else table for name, table in tables.items()
@@ -318,7 +318,7 @@ class LinearContract(ScaledContract):
         return row_sums.of_table(self.rows[name], self.me, seen, self.balance == "everywhere")
 
     def peers(self, tables: SeenRows) -> Table:
-        """Return the quotes of all agents in this agent's group, by agent id."""
+        """Return the demands and prices of all agents that share this agent's public good, by agent id."""
         assert self.group is not None
         table = tables[self.group.name]
         assert not isinstance(table, RowSums)
@@ -335,8 +335,8 @@ def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | Non
 
 
 def _ties(group: Group, table: Table, me: AgentId, x: float, weight: float) -> list[float]:
-    """Return the tax terms that make an agent demand the same amount of a public good as the previous and the
-    next member of its group.
+    """Return the tax terms that induce agents sharing a public good to demand equal amounts. The terms
+    compare this agent with the previous and the next member of its group.
 
     For each inequality between two amounts, the agent pays or receives its amount times the other member's
     price. It also pays a penalty on the squared difference between their two prices.

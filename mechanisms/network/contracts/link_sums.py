@@ -40,7 +40,8 @@ def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ..
 
 @dataclass(frozen=True, slots=True)
 class LinkSums:
-    """One agent's correctly rounded totals of the loads, prices and other values sent by a link's users.
+    """The total load, total price and other sums over a link's users, as one agent sees them. All sums are
+    correctly rounded.
 
     Attributes:
         own: the agent's own entry.
@@ -89,9 +90,9 @@ def of_parts(
     if asking == 0.0:
         limit = FREE
     elif asking == 1.0 and not link.corners:
-        # Only one agent has a positive demand, so the totals a and y are that agent's coefficient and demand.
-        # Apply the published rule, which keeps a lone user strictly below the capacity. Its allocation
-        # therefore jumps as soon as a second agent demands anything (erratum E5).
+        # Only one agent demands anything on this link; y is its demand and a its load per unit. The published
+        # formula keeps such an agent strictly below the capacity. Its allocation therefore jumps as soon as a
+        # second agent demands anything (erratum E5).
         limit = min(FREE, link.capacity / (a * (y + 1.0)))
     else:
         limit = min(FREE, link.capacity / load) if load > 0.0 else FREE

@@ -156,8 +156,8 @@ class LinkContract(ScaledContract):
         return 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the agent's messages for the final tax calculation. In them, its guess (rho) of the factor
-        that scales all demands is replaced by the actual factor (r).
+        """Return the agent's messages for the final tax calculation. Each message includes a guess, rho, of
+        the factor r that scales demands to fit the capacities. By now r is known, so it replaces the guess.
 
         This is the agent's best guess, since rho enters its tax only as (rho - r)^2. Taxes then sum to zero
         for any demands; the subclasses explain why.

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Positions in a quote: the demand, the agent's own price, its price for the next member of its group, and its
-# guess of the factor that scales all demands.
+# Indices into an agent's message about a link. The message holds a demand, the agent's own price, a price for
+# the next member of its multicast group, and a guess of the factor that scales demands to fit.
 Y, Q1, Q2, RHO = 0, 1, 2, 3
 
 
@@ -162,8 +162,8 @@ class MulticastContract(LinkContract):
         return group_loads(self.links[name], self.groups[name], {j: quote[Y] for j, quote in table.items()})
 
     def _sums(self, name: str, table: Table) -> tuple[float, float]:
-        """Return the total price that the rest of this agent's multicast group proposes for a link, and the
-        mean of the other groups' total prices.
+        """Sum the prices proposed for a link within each multicast group. Return the sum for this agent's
+        group, without the agent's own price, and the mean of the other groups' sums.
         """
         mine, groups = self._group(self.links[name]), self.groups[name]
         rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
@@ -171,8 +171,8 @@ class MulticastContract(LinkContract):
         return rest, others / (len(groups) - 1)
 
     def _paid(self, name: str, table: Table) -> float:
-        """Return what the demands of the link's other users cost at their quoted prices. This agent's refund
-        is based on that amount.
+        """Return the basis of this agent's refund on a link: the cost of the other users' demands at their
+        proposed prices.
         """
         link = self.links[name]
         return math.fsum(

@@ -70,12 +70,14 @@ class RowSums:
         return math.fsum(self.parts[term])
 
     def others(self, term: int) -> float:
-        """Return the sum of a term over the other agents, rounded only once to avoid cancellation."""
+        """Return the other agents' total of one quantity, such as load or price. The total is rounded only
+        once, to avoid cancellation.
+        """
         return math.fsum((*self.parts[term], -self.mine[term]))
 
 
-# The input of the linear tax rule: all agents' quotes for each constraint and group. For a constraint, the
-# sums over the quotes may be given instead.
+# The input from which the linear mechanism computes taxes: all agents' demands and prices, by constraint or
+# group. For a constraint, their totals may be given instead.
 SeenRows = Mapping[str, "Table | RowSums"]
 
 

@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Positions in a quote: the demand, the proposed price, and the guess of the factor that scales all demands.
+# Indices into an agent's message about a link. The message holds a demand, a proposed price, and a guess of
+# the factor that scales all demands to fit the capacities.
 Y, P, RHO = 0, 1, 2
 
 
@@ -46,8 +47,8 @@ def limit(link: LinkConstraint, demands: Mapping[AgentId, float]) -> float:
     if not asking:
         return FREE
     if len(asking) == 1 and not link.corners:
-        # The published rule keeps a lone user strictly below the capacity, so its allocation jumps when a
-        # second agent demands (erratum E5).
+        # The published formula never gives a link's only active user the full capacity. That user's
+        # allocation therefore jumps when a second agent demands anything (erratum E5).
         (i,) = asking
         return min(FREE, link.capacity / (link.coefficients[i] * (demands[i] + 1.0)))
     load = link.load(demands)

@@ -49,7 +49,7 @@ def demand(valuation: Valuation, price: float, low: float, high: float) -> float
 
 
 def held(valuation: Valuation, price: float, near: float, spread: float, low: float, high: float) -> float:
-    """Return the agent's demand at a price, if moving away from the demand ``near`` is penalised.
+    """Return the agent's demand at a price after one proximal step, which penalises distance from ``near``.
 
     This is the x in [low, high] that maximises v(x) - price * x - (x - near)^2 / (2 spread).
     """

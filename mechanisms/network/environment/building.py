@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 
-# The default minimum demands of all agents together take at most this fraction of any link's capacity. This
-# applies only when the mechanism uses its published defaults.
+# With the published defaults, each agent has a small minimum demand. Together, these minimums take at most
+# this fraction of any link's capacity.
 FLOOR = 1e-3
 
 
@@ -174,7 +174,8 @@ def _once(key: str, agents: Sequence[str]) -> None:
 def _without_idle(
     links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str], corners: bool
 ) -> dict[str, dict[str, Any]]:
-    """Drop each link that has a single user whose other links already keep it within that link's capacity.
+    """Drop redundant links. A link is redundant if it has one user and that user's other links already
+    prevent an overload.
 
     Args:
         links: each link's ``capacity`` and ``coefficients``.
@@ -183,13 +184,14 @@ def _without_idle(
         corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        # Keep all multicast links. ``LinkConstraint`` later checks their number of groups, not of users.
+        # Keep all multicast links. What matters there is how many groups use a link, not how many agents, and
+        # ``LinkConstraint`` checks that later.
         return links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
     for name, link in links.items():
-        # Always keep a link whose user is in a group or has a negative coefficient. It is validated later,
-        # when the agent's tax rule is built.
+        # Only single-user links may be dropped, and not if the user shares a public good or has a negative
+        # coefficient. Those cases are validated later, when the agent's tax rule is built.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
     binding: dict[str, dict[str, Any]] = {}
@@ -344,7 +346,8 @@ def told(
                 "relays": link["relays"],
                 "width": width_of(mechanism.name, mechanism.prices),
             }
-            # Tell a relay the link's users and groups, so that it can work out who remains when agents leave.
+            # An agent that only forwards a link's messages still needs to know the link's users and groups.
+            # It uses them to work out who remains when agents leave.
             if linear:
                 forwards[name]["users"] = list(link["coefficients"])
                 forwards[name]["groups"] = facts[name]["groups"]

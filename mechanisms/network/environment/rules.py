@@ -28,8 +28,8 @@ BALANCES = {
     "linear": ("equilibrium", "weak", "everywhere"),
 }
 RULES = ("proof", "observed")
-# The price rules that update prices only once per iteration, because each update needs network-wide values.
-# Each name maps to the rule's largest allowed step size (the setting ``kappa``).
+# These price rules can update prices only once per iteration, because each update needs network-wide values.
+# Each rule's name maps to its largest allowed step size (the setting ``kappa``).
 STEPWISE = {"strategic": 1.0, "newton": 1.0}
 # The maximum number of prices that the price rule "newton" supports. The limit exists because each agent
 # solves a linear system with one unknown per price, in pure Python.
@@ -40,14 +40,15 @@ PRICES = {
     "multicast": "one per receiver and link",
     "linear": "one per row and one per pair of neighbours in a group",
 }
-# The unscaled default of eta, the weight of the tax term for unused capacity. In some units of money it is
-# too large for an equilibrium to exist, which ``judging.largest_weights`` detects.
+# The default weight (eta) of the tax term for unused capacity, when weights are not adapted to the problem's
+# units. Depending on the unit of money, it can be so large that no equilibrium exists.
+# ``judging.largest_weights`` detects that.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
-# The defaults of the tax weights xi and zeta and of the starting price when the tax has its published,
-# unscaled form.
+# Defaults for the tax as published, which is not adapted to the problem's units. xi and zeta are weights of
+# tax penalties, and start is the initial price.
 _ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
-# The default of the tax weights eta and xi when they are scaled to the problem's units (see
-# ``contracts._scales``).
+# The default weight of the tax terms for unused capacity (eta and xi), when weights are adapted to the
+# problem's units. See ``contracts._scales``.
 _RELATIVE_ETA = 1e-3
 
 
@@ -204,8 +205,8 @@ def _check_unused(mechanism: NetworkMechanism) -> None:
 
 
 def _check_stepwise(mechanism: NetworkMechanism) -> None:
-    """Check the step size ``kappa`` and the update count ``moves`` for the price rules "strategic" and
-    "newton", which update prices only once per iteration.
+    """Reject settings that the price rules "strategic" and "newton" do not support. These rules restrict the
+    step size (``kappa``) and allow only one price update per iteration (``moves``).
     """
     rule, most = mechanism.prices, STEPWISE[mechanism.prices]
     if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):

@@ -65,15 +65,16 @@ def _recompute(
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
     price = responder(c, Dynamics())._net(tables)
-    # The prices within a group can cancel, so measure errors relative to their total, not the net price.
+    # An agent that shares a public good both pays and receives prices, so its net price can be near 0.
+    # Measure errors relative to the sum of the prices' magnitudes instead.
     group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
     price_scale = math.fsum((abs(price), *group))
     yield "allocation", result["allocation"], share.allocation, 0.0
     yield "tax", result["tax"], share.tax, price_scale * share.allocation
     yield "factor", result["factor"], factor, 0.0
     if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
-        # Multicast runs with defaults = 1 skip this comparison, because their agents report a price from an
-        # earlier iteration than their final quotes.
+        # The reported price cannot be checked in multicast runs that use the published defaults (defaults =
+        # 1). There it comes from an earlier iteration than the agent's final messages.
         yield "price", result["price"], price, price_scale
     for name, quote in c.settled(own, share.allocation, factor).items():
         yield "demand", result["demand"], own[name][0], 0.0

@@ -82,8 +82,8 @@ def rescale(
 def restrict_to_saturated(
     problem: WelfareProgram, x: Vector, saturated: NDArray[np.bool_]
 ) -> tuple[WelfareProgram, NDArray[np.intp], NDArray[np.intp]] | None:
-    """Return a smaller problem that optimises only the allocations with negligible marginal utility (the
-    saturated ones). Also return the indices of the constraints and variables that remain.
+    """Reduce the welfare problem to the saturated agents, whose marginal utility is negligible. Return the
+    smaller problem, and the indices of the constraints and variables that it keeps.
 
     Returns None if no amount is saturated, or if the others leave no room.
     """
@@ -91,7 +91,7 @@ def restrict_to_saturated(
         return None
     matrix, free = problem.rows, saturated.copy()
     start = np.where(saturated, 0.99 * x, x)
-    # Also keep each multicast group's rate as a variable on every link that has spare capacity.
+    # On links with spare capacity, let the smaller problem change the multicast groups' rates too.
     streams = np.array([not members for members in problem.sharing])
     loads = matrix[:, ~streams] @ start[~streams] - problem.limits
     for row, capacity in zip(matrix, problem.limits, strict=True):

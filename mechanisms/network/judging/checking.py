@@ -102,8 +102,8 @@ def _all_told(evidence: RecordedRun) -> None:
 def _ends(
     evidence: RecordedRun, contracts: Mapping[str, NetworkContract]
 ) -> tuple[dict[str, Share], Tables, float]:
-    """Extract from the agents' results their allocations and taxes, their final quotes by link, and the
-    largest duality gap that any of them reported.
+    """Collect the final state of a run from the agents' results. Return the allocations and taxes, the
+    demands and prices by link, and the largest reported duality gap.
 
     Raises:
         KeyError, TypeError, ValueError: if an agent's report is incomplete.
@@ -299,8 +299,9 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # Also compare the imbalance with the payments before refunds. The last recorded refunds use an outdated
-    # demand scaling factor, so their error grows with those payments even if the net taxes are near 0.
+    # Accept an imbalance that is small relative to the payments before refunds, even if net taxes are near 0.
+    # The last recorded refunds scale demands by an outdated factor, which causes an error proportional to
+    # those payments.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (

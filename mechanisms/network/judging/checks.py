@@ -124,7 +124,7 @@ def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) 
 
 
 def _worth(contract: NetworkContract, x: float) -> float:
-    """Return a sum of money that represents the size of the allocation x, for use in relative errors.
+    """Return the rough worth in money of the allocation x, as a denominator for relative errors.
 
     It is max(|v(x)|, x v'(x)) for the valuation v. |v(x)| alone would not do, because w log x is 0 at x = 1.
     """
@@ -134,7 +134,8 @@ def _worth(contract: NetworkContract, x: float) -> float:
 def _unit_values(
     contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, prices: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:
-    """Return a price per unit for each agent, used to express the budget imbalance in relative terms.
+    """Return what one unit of allocation is worth to each agent. These values set the scale against which the
+    budget imbalance is measured.
 
     It is the larger of the agent's price and its marginal utility at the optimum, because even a full link
     may have price 0.

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
-# The default stopping tolerance. A stricter tolerance must have been set by the user, so it is rejected if
-# the agents cannot prove that accuracy. Other tolerances are never rejected for this reason.
+# The default stopping tolerance. Before a run, only tolerances stricter than this are rejected as too tight
+# to prove, because the user must have chosen them.
 USUAL = 1e-6
 
 
@@ -58,7 +58,7 @@ def found(game: Game) -> Problem | None:
         return _problem(game.rules, seen)
     stopping = game.rules["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
-        # Accept an unreachable tolerance if max_rounds is set: it makes a run last exactly that long.
+        # Accept an unreachable tolerance if max_rounds is set. The run then simply lasts until that limit.
         return None
     finest, agent = least(contracts, optimum)
     scale = stopping.get("scale") or largest

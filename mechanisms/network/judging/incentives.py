@@ -53,9 +53,10 @@ NEGLIGIBLE = 1e-9
 # An agent's stake (the size of its utility or tax) counts as at least this fraction of the largest stake, so
 # that other agents' rounding errors do not look like large relative gains.
 SMALL = 1e-4
-# A deviating agent loses utility, but may recover part of the loss through the tax terms for unused capacity.
-# This is the largest fraction that it is assumed to recover (theta in the module docstring). The fraction
-# grows with the square of those terms' weight, so 0.9 covers weights up to 0.948 times the largest valid one.
+# An agent that deviates loses utility, but the tax terms for unused capacity may repay part of the loss. We
+# assume that they repay at most this fraction (theta in the module docstring). The repaid fraction grows with
+# the square of the terms' weight. So 0.9 covers weights up to sqrt(0.9), or 0.948, times the largest valid
+# weight.
 REGAINED = 0.9
 
 
@@ -241,7 +242,8 @@ def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) 
 def _pairs(
     contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
-    """Return the four prices that an agent sends at the equilibrium to the group that shares its public good.
+    """Return the equilibrium prices that keep an agent's amount of a public good equal to its neighbours'
+    amounts. There are four: two each for the next and the previous member of its group.
 
     They price the inequalities (<= and >=) between its amount and those of the next and the previous member.
     """

@@ -113,7 +113,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
     """Return how many communication rounds the price iteration took, computed from the run's result."""
-    # Between two iterations there are ``moves - 1`` extra price updates, each taking ``depth`` rounds.
+    # Count the extra price updates too. There are ``moves - 1`` between two iterations, and each takes
+    # ``depth`` communication rounds.
     more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
     return int(found["steps"] * (found["depth"] + diameter) + more)
 
@@ -158,8 +159,8 @@ def _hold(
         if ZERO * largest < t < (1.0 - ZERO) * contracts[i].highest
     }
     slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
-    # Price errors are divided by marginal utilities, but those are 0 if capacity is abundant. Use the
-    # utility's curvature times the allocation as an alternative divisor.
+    # Price errors are measured relative to marginal utility, which is 0 if capacity is abundant. To avoid
+    # dividing by 0, use the utility's curvature times the allocation as a second scale.
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
     price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)

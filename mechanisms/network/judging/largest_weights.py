@@ -1,4 +1,5 @@
-"""Check that the tax weights eta and xi are small enough for the optimum to be an equilibrium.
+"""Check that the optimum is an equilibrium. It may not be if eta and xi, the weights of the tax terms for
+unused capacity, are too large.
 
 In unicast and multicast, the slack terms reward an agent that leaves room on a link and quotes a lower price.
 No equilibrium exists if their weights are too large (erratum E2). The limit depends on utilities, capacities
@@ -83,8 +84,8 @@ def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
 
     alone = [(name,) for name in every if good((name,), 0.0)]
     blamed = alone[0] if alone else every
-    # Smaller weights give smaller gains, so recheck only the agents that would deviate or opt out at the
-    # current weights.
+    # Search for the largest weights at which no agent would deviate or opt out. Recheck only the agents that
+    # would do so now, because smaller weights only reduce the incentive.
     exponent = 0.0
     while not good(blamed, 10.0**exponent):
         exponent -= 1.0

@@ -32,9 +32,9 @@ ITERATIONS = 200
 # Agents with negligible marginal utility get inaccurate allocations, so the problem is solved again for them
 # alone. This is the maximum number of such refinements; each resolves at least seven more digits.
 _LEVELS = 40
-# Thresholds on the relative violation of the optimality (KKT) conditions. A solution is accepted below
-# ENOUGH, but the solver aims for EXACT, the level of rounding error. The reason is that with saturating
-# utilities, prices as small as ENOUGH can determine the amounts.
+# Limits on the relative error in the optimality (KKT) conditions. The solver accepts an error below ENOUGH,
+# but aims for EXACT, which is rounding error. The extra accuracy matters when utilities are nearly flat,
+# because even a price as small as ENOUGH can then determine the allocation.
 ENOUGH, EXACT = 1e-7, 1e-13
 # An agent counts as nearly saturated if its marginal utility is below this fraction of the largest marginal
 # utility at the solver's starting point.

@@ -74,8 +74,9 @@ def promises(found: Result) -> Iterator[Check]:
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(TAXES, found.imbalance, checks.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
-    # With balance = "everywhere", allow agents a loss as large as the run's tolerance. Their refunds depend
-    # on all demands and prices, which are only that accurate.
+    # If taxes must also balance away from equilibrium (balance = "everywhere"), allow each agent a loss as
+    # large as the run's tolerance. Refunds then depend on all demands and prices, which are only that
+    # accurate.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)
     value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():

@@ -45,8 +45,8 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
     optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
     largest = checks._amount_scale(sides[0], optimal)
-    # Drop the recorded steps after the one that gave the outcome. With several connected components keep all
-    # steps, because the result holds only the largest step count of any component.
+    # Ignore iterations recorded after the one that produced the final allocation. If the network has several
+    # components, keep all iterations: the result tells only when the slowest component finished.
     last = last_step(found["steps"], unsatisfied) if len(parts) == 1 else None
     rounds, allocations, agents = to_outcome(record, last).series("allocation", chosen.epoch)
     errors: dict[int, float] = {}

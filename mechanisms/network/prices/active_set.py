@@ -1,4 +1,5 @@
-"""An active-set solver that minimises a quadratic model over non-negative prices.
+"""Compute a Newton step that keeps prices non-negative, by solving a quadratic program with an active-set
+method.
 
 It uses Python floats in a fixed order so that all agents get the same bits. Linear algebra libraries can
 differ in the last bit between machines.
@@ -63,8 +64,8 @@ def _one_by_one(
     start: Sequence[float],
     bound: Sequence[bool],
 ) -> list[float]:
-    """Return the price change that minimises the quadratic model, fixing or freeing one price at a time. This
-    is the active-set method of Lawson and Hanson.
+    """Minimise a quadratic approximation of the dual function, and return the price change. Each iteration
+    pins one price to 0 or releases one (the active-set method of Lawson and Hanson).
 
     Every iterate is feasible and lowers the objective, so no active set repeats.
     """
@@ -81,7 +82,7 @@ def _one_by_one(
             part = min((start[k] + d[k]) / (d[k] - towards[k]) for k in blocking)
             d = [d[k] + part * (towards[k] - d[k]) for k in range(n)]
             for k in blocking:
-                # Fix the first price that reaches 0, and any price within rounding error of 0.
+                # Pin the first price that reaches 0 at that bound, and any price within rounding error of 0.
                 if start[k] + d[k] <= 1e-15 * max(1.0, start[k]):
                     d[k], free[k] = -start[k], False
         slopes = {k: _slope(hessian, excess, d, k) for k in range(n) if not free[k]}
@@ -95,8 +96,8 @@ def _one_by_one(
 def _change(
     hessian: Sequence[Sequence[float]], excess: Sequence[float], start: Sequence[float], free: Sequence[bool]
 ) -> list[float]:
-    """Return the price change that minimises the quadratic model if the prices marked ``free`` are
-    unconstrained and all others go to 0.
+    """Return the Newton step for one guess of which prices end at 0. The prices marked ``free`` may take any
+    value, and all others move to 0.
     """
     n = len(start)
     d = [0.0 if free[k] else -start[k] for k in range(n)]

@@ -71,8 +71,8 @@ class Responder(Taker):
 
     @abstractmethod
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
-        """Return the agent's starting price per unit, and its first message for each link or group, without
-        the demand.
+        """Return the values that the agent starts with: its price per unit, and its first message for each
+        link or group. The messages do not yet include a demand.
         """
 
     @abstractmethod
@@ -210,8 +210,8 @@ class MulticastResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
-        count each link once, include only the links on which this agent has the smallest id.
+        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
+        receivers' payments. Each link is counted only by its receiver with the smallest id.
         """
         mu = {name: {j: quote[Q1] for j, quote in table.items()} for name, table in tables.items()}
         return multicast_taker.left_idle(self.contract, mu, tables, factor)
@@ -261,8 +261,8 @@ class LinearResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value of unused capacity at the mean quoted prices. To count each constraint once,
-        include only those whose user with the smallest id is this agent.
+        """Return the value of unused capacity at the mean proposed prices. Each constraint is counted only by
+        its user with the smallest id.
         """
         return linear_taker.left_idle(self.contract, self._means(tables), tables, factor)
 

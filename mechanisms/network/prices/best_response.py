@@ -34,8 +34,8 @@ SCAN: tuple[float, ...] = (
     *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
     *(1.0 - np.logspace(-6.0, -1.0, 6)).tolist(),
 )
-# The search makes ZOOMS passes. Each pass after the first puts a grid of ZOOM points around the best demand
-# so far, so the last grid is 16^7 = 2.7e8 times finer than the first.
+# The search for an agent's best demand makes ZOOMS passes. Each pass after the first tries ZOOM points around
+# the best demand so far. The last grid is 16^7 = 2.7e8 times finer than the first.
 ZOOM, ZOOMS = 33, 8
 # The largest demand searched, as a multiple of the current demand or the largest feasible amount.
 MOST = 1e4
@@ -82,8 +82,8 @@ def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quote
 
 
 def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
-    """Return the factor that scales all demands, given the quotes on this agent's links and the largest
-    factor ``rest`` that all other links allow.
+    """Return the factor that scales all demands to fit the capacities. ``tables`` holds the demands on this
+    agent's links, and ``rest`` is the largest factor that the other links allow.
     """
     return contract.factor(min([rest, *contract.limits(tables).values()]))
 

@@ -17,8 +17,8 @@ eventually keeps halving it in time.
 
 from __future__ import annotations
 
-# Agents switch to the fallback rule if the duality gap does not halve within this many price updates. See
-# docs/networks.md for observed values.
+# Agents switch to provably convergent price updates if the duality gap does not halve within this many
+# updates. See docs/networks.md for observed values.
 PATIENCE = 200
 
 State = tuple[bool, float, int, float]
@@ -40,7 +40,9 @@ class Fallback:
         self._mark, self._since, self._part = 1e300, 0, 0.5
 
     def learn(self, gap: float, moves: int) -> bool:
-        """Record a step's duality gap and number of price moves, and return whether to switch rules."""
+        """Record the duality gap after ``moves`` more price updates. Return whether to switch between the
+        fast price rule and the provably convergent one.
+        """
         before = self.calm
         if self.calm and gap <= self._part * self._mark:
             self.calm, self._part = False, self._part**2

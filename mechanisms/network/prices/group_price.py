@@ -1,5 +1,5 @@
-"""Adjust each agent's personal surcharge or discount (its price offset) until all agents that share a public
-good demand the same amount of it.
+"""Make all agents that share a public good demand the same amount of it. To do so, adjust a personal
+surcharge or discount (an offset) on each agent's price.
 
 One offset per agent replaces the separate prices for each pair of consecutive agents.
 
@@ -29,7 +29,8 @@ OffsetState = tuple[tuple[float, ...], tuple[float, ...], float, float, float, i
 
 
 class OffsetPrices:
-    """One agent's copy of the personal price offsets of all agents that share its public good.
+    """The surcharges and discounts (offsets) that make the users of a public good demand equal amounts. Each
+    user keeps a copy of all of them.
 
     Attributes:
         announced: each member's offset w, including momentum, to which demands respond in this round.
@@ -68,7 +69,8 @@ class OffsetPrices:
         self._demands = None
 
     def announce(self) -> None:
-        """Compute this round's price offsets, including momentum. Call this once per round.
+        """Compute each group member's surcharge or discount for this round, including momentum. Call this
+        once per round.
 
         The offsets are stored in ``announced``, and their running sums in ``pairs``.
         """
@@ -81,8 +83,8 @@ class OffsetPrices:
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
 
     def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
-        """Convert the price offsets into the four non-negative prices that an agent sends to its group. These
-        prices keep its demand equal to those of the next and the previous member.
+        """Return the four non-negative prices that an agent sends to the group that shares its public good.
+        They express its surcharge or discount as prices for demanding more or less than the adjacent members.
 
         They price x_m <= x_{m+1} and x_m >= x_{m+1}, first for the pair with the successor and then for the
         pair with the predecessor. The prices of a missing pair are 0.
@@ -98,8 +100,8 @@ class OffsetPrices:
         counts: Mapping[AgentId, float],
         spreads: Mapping[AgentId, float],
     ) -> float:
-        """Raise the price offsets of agents that demand more than their group's weighted mean; lower the
-        others.
+        """Move the demands for a public good towards their weighted mean. Raise the price for agents that
+        demand more than the mean, and lower it for the others.
 
         Args:
             demands: member -> y.

@@ -15,15 +15,15 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# The solver stops at the relative error ACCURACY. Once the error is below ROUGH, a step that does not reduce
-# it is undone, because the equations become singular near the optimum.
+# The solver stops when its relative error reaches ACCURACY. Near the optimum (error below ROUGH) its
+# equations become singular, so there it undoes any step that fails to reduce the error.
 ACCURACY, ROUGH = 1e-9, 1e-5
 # Each step goes at most this fraction of the way to the point where a price or slack variable would be 0.
 SHORT = 0.995
 
 
-# The solver's variables: receiver rates x, group rates m, receiver slacks u and prices mu, and link slacks t
-# and prices lambda. See ``Interior``.
+# The solver's variables, in order: the receivers' rates, the groups' rates, the slacks and prices of the
+# receivers' constraints, and the slacks and prices of the links. See ``Interior``.
 Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
 
 
@@ -227,8 +227,8 @@ class Interior:
                     matrix[k][j] += factor
         for own, bend, weight in zip(self._p.of, self._bends, h, strict=True):
             for q in own:
-                # This form of the diagonal entry, w - (a w)^2 / h, avoids subtracting two nearly equal
-                # numbers.
+                # Compute the diagonal entry from positive terms only. The direct formula, w - (a w)^2 / h,
+                # would subtract nearly equal numbers and lose precision.
                 others = math.fsum(a[p] * a[p] * w[p] for p in own if p != q)
                 matrix[group[q]][group[q]] += w[q] * (1.0 / bend.spread + others) / weight
                 for p in own:

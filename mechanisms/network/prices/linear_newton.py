@@ -91,7 +91,7 @@ class LinearNewton(NewtonTaker):
         return {name: quotes[name] for name in c.channels}
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
-        constraint once, include only those whose user with the smallest id is this agent.
+        """Return the value of unused capacity at the current prices, a term of the duality gap. Each
+        constraint is counted only by its user with the smallest id.
         """
         return linear_taker.left_idle(self.contract, self._prices, tables, factor)

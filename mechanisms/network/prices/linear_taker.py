@@ -70,8 +70,9 @@ class LinearTaker(Taker):
             self.offsets.announce()
             four = self.offsets.quoted(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
-        # Four inequalities keep this agent's allocation equal to those of the adjacent group members. The
-        # allocation has coefficient 1 in the two upper bounds, and -1 in the two lower bounds.
+        # Four priced inequalities keep this agent's amount of a public good equal to those of the adjacent
+        # group members. The agent pays the prices of its two upper bounds (+1), and receives those of its two
+        # lower bounds (-1).
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
         self._ask(math.fsum(terms))
@@ -90,7 +91,8 @@ class LinearTaker(Taker):
         return self.contract.read(tables)
 
     def update(self, tables: SeenRows) -> float:
-        """Update the agent's prices, and return the largest relative mismatch that the demands still have.
+        """Update the agent's prices. Return the largest relative mismatch between demand and capacity, or
+        between demands for the same public good.
 
         A constraint's price responds to its excess demand. The prices within the agent's group respond to the
         differences between the members' demands.
@@ -117,8 +119,8 @@ class LinearTaker(Taker):
         return worst
 
     def idle_value(self, tables: SeenRows, factor: float) -> float:
-        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
-        constraint once, include only those whose user with the smallest id is this agent.
+        """Return the value of unused capacity at the current prices, a term of the duality gap. Each
+        constraint is counted only by its user with the smallest id.
         """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
@@ -131,8 +133,8 @@ class LinearTaker(Taker):
 def left_idle(
     contract: LinearContract, prices: Mapping[str, float], tables: SeenRows, factor: float
 ) -> float:
-    """Return the value of unused capacity at ``prices``. To count each constraint once, include only those
-    whose user with the smallest id is this agent.
+    """Return the value of unused capacity at ``prices``. Each constraint is counted only by its user with the
+    smallest id.
 
     Each group counts with its mean demand, so the constraints within groups have no slack.
     """

@@ -213,7 +213,8 @@ class MulticastNewton(Taker):
         c, mu = self.contract, self._prices
         self._ask(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
         clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
-        # Clip the surplus at 0. Only rounding can make it negative, because demanding 0 costs nothing.
+        # Clip the surplus (utility minus payment) at 0. The agent can always get 0 by demanding nothing, so a
+        # negative value is rounding error.
         surplus = max(0.0, c.valuation.value(self.demand) - self.price * self.demand)
         rho = guess if c.strong else 0.0
         entries: dict[str, Quote] = {}
@@ -272,8 +273,8 @@ class MulticastNewton(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
-        count each link once, include only the links on which this agent has the smallest id.
+        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
+        receivers' payments. Each link is counted only by its receiver with the smallest id.
         """
         return left_idle(self.contract, self._prices, tables, factor)
 

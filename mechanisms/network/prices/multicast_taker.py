@@ -67,8 +67,8 @@ class MulticastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
-        count each link once, include only the links on which this agent has the smallest id.
+        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
+        receivers' payments. Each link is counted only by its receiver with the smallest id.
         """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
@@ -93,8 +93,8 @@ class MulticastTaker(Taker):
 def left_idle(
     contract: MulticastContract, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
 ) -> float:
-    """Return the value of link capacity (price times capacity) that the receivers do not pay for. The result
-    is >= 0. To count each link once, include only the links on which this agent has the smallest id.
+    """Return the value of unpaid link capacity: price times capacity, minus the receivers' payments. The
+    result is >= 0. Each link is counted only by its receiver with the smallest id.
 
     Args:
         contract: the agent's contract.

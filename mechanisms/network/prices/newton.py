@@ -1,4 +1,5 @@
-"""Second-order price updates: projected Newton steps on the dual function, from flooded link summaries.
+"""Update prices by projected Newton steps on the dual function. Every agent computes the same step, because
+each link's price, excess demand and curvature are flooded to all.
 
 In unicast, the dual function D(z) = sum over agents of max (v_i(y) - P_i y) + sum over links of z_l c_l is
 convex in the prices z >= 0. Its gradient is minus the excess demand. Its Hessian is H_lm = sum over agents on
@@ -120,8 +121,8 @@ class NewtonPath(ABC, Generic[T, Prices]):
 
     @abstractmethod
     def _trial(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
-        """Return the prices that minimise a quadratic model of the dual function around the last accepted
-        prices, and the decrease that the model predicts.
+        """Propose the next prices by minimising a quadratic model of the dual function around the last
+        accepted prices. Return them and the predicted decrease.
         """
 
     @staticmethod
@@ -130,8 +131,8 @@ class NewtonPath(ABC, Generic[T, Prices]):
         """Rebuild one link's flooded data from the plain values in a message."""
 
     def move(self, found: Mapping[str, T]) -> Prices:
-        """Return the prices to try next. The prices just tried become the new starting point if the link data
-        in ``found`` shows that they lowered the dual function enough.
+        """Accept or reject the last Newton step, and return the prices to try next. The step is accepted if
+        it lowered the dual function enough, judging by the link data in ``found``.
         """
         value, before = self.value(found), self.value(self._kept)
         if not self._kept or value <= before - GAIN * self._promised + ROUNDINGS * abs(before):

@@ -1,4 +1,4 @@
-"""Minimise the quadratic model of the multicast dual function.
+"""Compute a Newton step for multicast prices, by minimising a quadratic approximation of the dual function.
 
 The variables are the receivers' prices mu_il >= 0, which must sum to lambda_l in every group on link l:
 
@@ -85,8 +85,9 @@ def minimise(
     price = [p if use else 0.0 for p, use in zip(found.price, used, strict=True)]
     mu = [0.0] * len(pairs.a)
     for on, number in zip(pairs.members, pairs.link, strict=True):
-        # Treat a receiver's rate constraint as inactive, with price 0, if its price is smaller than its
-        # slack. Each of the two is measured relative to its typical size.
+        # A receiver that takes less than its group's rate should have price 0, but the solver's prices are
+        # never exactly 0. Set a price to 0 if it is smaller than the receiver's shortfall in rate, each
+        # relative to its typical size.
         kept = [q for q in on if found.mu[q] * size >= found.u[q] * found.scale] or on
         total = math.fsum(found.mu[q] for q in kept)
         for q in kept:

@@ -23,8 +23,9 @@ def project(
     groups: Mapping[str, Sequence[str]],
     capacity: float,
 ) -> dict[str, float]:
-    """Project the receivers' prices so that they are non-negative and sum to the same link price in every
-    group. The projection minimises a weighted squared distance plus capacity times the link price.
+    """Turn tentative receiver prices on a multicast link into valid ones. Valid prices are non-negative, and
+    every group's prices have the same sum, the link price. The result minimises (weighted squared price
+    change) + capacity * (link price).
 
     mu_i = [u_i + g_i nu_k]_+ with the group's sum lambda and sum over groups of nu_k = -c (lambda = 0 if the
     nu_k that make all of a group zero sum up to at least -c). nu_k(lambda) is concave and piecewise linear,
@@ -135,8 +136,8 @@ class RingPrices:
         return self.announced
 
     def in_use(self, member: str) -> bool:
-        """Return whether to include this link when computing the receiver's step sizes. The price rule "fast"
-        includes only links that are overloaded or charge the receiver; other rules include all links.
+        """Return whether this link affects the step size of the receiver's price updates. It always does,
+        except that the price rule "fast" ignores a link that is free for the receiver and not overloaded.
         """
         return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
 
@@ -183,8 +184,9 @@ class RingPrices:
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
-            # Reset the momentum if prices reversed direction, or if demand already matches capacity. In the
-            # second case many prices may be valid, and momentum would let rounding decide among them.
+            # Reset the momentum if prices reversed direction. Also reset it if demand already matches
+            # capacity: many prices may then be valid, and momentum would let rounding errors choose among
+            # them.
             if turned < 0.0 or (
                 self._dynamics.corners and any(z.values()) and residual <= NOISE * self._capacity
             ):

@@ -77,22 +77,22 @@ class Dynamics:
 
     @property
     def held(self) -> bool:
-        """Whether the price rule is "proved", in which demands change gradually (by proximal steps) and
-        prices respond to extrapolated demands.
+        """Whether the provably convergent price rule ("proved") is selected. It changes demands gradually, by
+        proximal steps, and updates prices from extrapolated demands.
         """
         return self.rule == "proved"
 
     @property
     def calm(self) -> Dynamics:
-        """The settings to use when the fast price rule stalls. They select the rule "proved" and cap the step
-        multiplier kappa at 1, as that rule's convergence proof requires.
+        """The provably convergent settings that agents fall back to when fast price updates stall. They
+        select the rule "proved" and cap the step multiplier kappa at 1, as its proof requires.
         """
         return replace(self, rule="proved", kappa=min(1.0, self.kappa))
 
 
 class Safeguard:
-    """Halves the step size of a link's price if the mismatch between demand and capacity has not reached a
-    new minimum for ``PATIENCE`` rounds.
+    """Halves the step size of a link's price when progress stalls. A stall is ``PATIENCE`` rounds without a
+    new low in the mismatch between demand and capacity.
     """
 
     def __init__(self, kappa: float) -> None:
@@ -158,8 +158,8 @@ class RowPrice:
         return self.announced
 
     def in_use(self) -> bool:
-        """Return whether to include this constraint when computing its users' step sizes. The price rule
-        "fast" includes only overloaded or positively priced constraints; other rules include all.
+        """Return whether this constraint affects the step sizes of its users' price updates. It always does,
+        except that the price rule "fast" ignores a constraint that has price 0 and is not overloaded.
         """
         return not self._dynamics.fast or self.announced > 0.0 or self.busy
 

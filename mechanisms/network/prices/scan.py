@@ -57,8 +57,9 @@ def _values(contract: NetworkContract, x: Vector) -> Vector:
 
 
 def _unicast(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
-    # ``links`` holds each link's capacity, the agent's coefficient, the others' load and mean price, and
-    # whether the link may be filled. ``back`` is the refund, which does not depend on the agent's message.
+    # Precompute everything that does not depend on this agent's message. ``back`` is its tax refund. Each
+    # entry of ``links`` is (capacity, the agent's coefficient, the others' load, their mean price, whether
+    # the full capacity may be allocated).
     links: list[tuple[float, float, float, float, bool]] = []
     back = 0.0
     for name, link in c.links.items():
@@ -142,8 +143,8 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
     for name, row in c.rows.items():
         table = tables[name]
         without = {j: quote[Y] for j, quote in table.items()} | {c.me: 0.0}
-        # Compute the load per unit of this agent's demand. In a group, this is the sum of the members'
-        # coefficients divided by the group's size.
+        # Compute the load per unit of this agent's demand. Agents that share a public good get their mean
+        # demand, so for them this is the sum of their coefficients divided by their number.
         share = next(a / len(on) for a, on in row.reduced if c.me in on)
         own = row.coefficients[c.me] if row.charges(c.me) else 0.0
         mean = 0.0
@@ -158,8 +159,8 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
         table, size = tables[c.group.name], len(c.group.members)
         peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
         last, after = neighbours(c.group, c.me)
-        # Within its group, the agent does best to copy its neighbours' prices. The penalties for disagreeing
-        # are then 0, and only the net payment remains.
+        # An agent that shares a public good does best to copy the prices of the adjacent group members. It
+        # then pays no penalty for disagreeing, only the net of those prices.
         net += table[after][UP_LAST] - table[after][DOWN_LAST] if after is not None else 0.0
         net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
 

@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 # A bound on the relative rounding error of the duality gap. It allows 1.5 machine epsilons for each of two
 # utility values, and one for the price.
 ROUNDINGS = 4.0 * sys.float_info.epsilon
-# The proximal step is shortened by this factor, because the convergence proof needs the product of the primal
-# and dual step sizes to be strictly below 1.
+# A safety factor on the step size of demand updates (proximal steps). The convergence proof needs the product
+# of the demand and price step sizes to be strictly below 1.
 HOLD = 0.99
 # A lower bound on the curvature of an agent's utility, relative to the problem's scale. It prevents division
 # by zero in the step sizes when the utility is so flat that its curvature underflows.
@@ -142,17 +142,17 @@ class Taker(ABC):
         return tables
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the link summaries that this agent floods to the network, as plain values. The result is
-        empty unless the price rule is "newton".
+        """Return the link data that this agent floods for a Newton price update, as plain values. The result
+        is empty under other price rules.
         """
         return {}
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Return whether a received value is a valid link summary."""
+        """Return whether a received value is valid link data for a Newton price update."""
         return False
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Process the link summaries flooded in this round. Only Newton prices use them."""
+        """Process the link data flooded for a Newton price update. Other price rules expect no data."""
         if summaries:
             raise ValueError(f"{type(self).__name__} moves prices by its own links alone")
 
@@ -210,8 +210,9 @@ class Taker(ABC):
             self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
             return
         if self.dynamics.held:
-            # Average the demand's sensitivity to price over a range of allocations. If ``corners`` is set,
-            # leave out allocations near 0, where the marginal utility may be huge or infinite.
+            # Step sizes depend on how strongly demand responds to price, averaged over a range of
+            # allocations. If corner cases are supported (``corners``), exclude allocations near 0, where the
+            # marginal utility may be huge or infinite.
             low, high = 0.5 * contract.equal_share if contract.corners else 0.0, contract.highest
             self.spread = (high - low) / max(
                 valuation.slope(low) - valuation.slope(high), _FLATTEST * contract.money / high
@@ -224,9 +225,10 @@ class Taker(ABC):
         if contract.corners:
             curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
             if self.dynamics.rule != "newton" and self.demand in (contract.lowest, contract.highest):
-                # A demand at a bound ignores small price changes. Report it as less sensitive the further the
-                # price is from the agent's marginal utility. Otherwise an agent that is priced out by a wide
-                # margin would slow down the price updates on all its links.
+                # Keep an agent that is priced out from slowing the price updates on its links. A demand at
+                # its minimum or maximum ignores small price changes, so report a lower price sensitivity,
+                # which allows larger steps. The further the price is from the marginal utility, the lower the
+                # sensitivity.
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
 
