@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from vicinal.broker.cluster import Member
 
-# The broker's payload limit. It is higher than the agents' own message size limit, so a message between the
-# two limits is counted by its receiver instead of making the broker disconnect its sender.
+# The broker disconnects a client that sends a payload of more than this many bytes. The agents' own size
+# limit is lower, so a moderately oversized message is only dropped and counted by its receiver.
 PAYLOAD_LIMIT = 4 * 1024 * 1024
 # Seconds that a client may take between connecting and sending its first packet.
 AUTH_TIMEOUT = 60
@@ -172,7 +172,8 @@ def new_password() -> str:
 
 def nats_subjects(topic: str) -> list[str]:
     """Translate one of vicinal's MQTT topic filters into NATS subjects."""
-    # Dots need no escaping because topics.LEVEL does not allow them.
+    # NATS separates levels with dots. No escaping is needed, because vicinal's topics cannot contain dots
+    # (see topics.LEVEL).
     subject = topic.replace("/", ".").replace("+", "*").replace("#", ">")
     # In MQTT the filter a/# also matches the topic a. The server requires permission for both, so return both
     # subjects.

@@ -143,7 +143,9 @@ class AiomqttTransport(Transport):
 
     async def _watch(self, client: _Client) -> None:
         try:
-            async for _ in client.messages:  # the queue stays empty, so this waits for the disconnect
+            # Messages go straight to a callback and never appear here, so this loop only waits for the
+            # disconnect.
+            async for _ in client.messages:
                 pass
         except aiomqtt.MqttError as error:
             if self._lost:
@@ -228,8 +230,8 @@ class _Client(aiomqtt.Client):
 
     def _on_disconnect(self, *args: Any, **kwargs: Any) -> None:
         super()._on_disconnect(*args, **kwargs)
-        # If __aenter__ is still connecting (it holds the lock), make it fail. Otherwise it would keep waiting
-        # for the broker's CONNACK on a closed connection.
+        # Fail any connection attempt in progress, or it would keep waiting for the broker's CONNACK on a
+        # closed connection. aiomqtt's __aenter__ holds the lock during an attempt.
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 

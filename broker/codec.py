@@ -31,8 +31,9 @@ AGAIN_LIMIT = 2 * SIZE_LIMIT + 16
 # The possible first bytes of a retransmission, which is a MessagePack array of two or three values. An
 # ordinary message is an array of nine values, so it starts with a different byte.
 _AGAIN = (b"\x92", b"\x93")
-# The exclusive upper bound on the counters in a message header (incarnation, epoch and round). A counter
-# taken from a nanosecond clock reaches it in the year 2116.
+# The counters in a message header must stay below this limit. They count an agent's restarts (incarnation),
+# the computation's restarts (epoch) and rounds. Even a counter taken from a nanosecond clock fits until the
+# year 2116.
 COUNT_LIMIT = 1 << 62
 _ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
@@ -169,7 +170,8 @@ def decode(payload: bytes) -> Message:
     if not (
         type(run) is type(src) is type(kind) is str
         and type(incarnation) is type(since) is type(epoch) is type(round_) is int
-        # COUNT_LIMIT is a power of two, so one bitwise OR checks the range of all four numbers.
+        # Check that all four header counters lie in [0, COUNT_LIMIT). Testing their bitwise OR is enough,
+        # because the limit is a power of two.
         and 0 <= incarnation | since | epoch | round_ < COUNT_LIMIT
     ):
         raise Malformed("header", f"header of unexpected types: {reprlib.repr(values[:7])}")

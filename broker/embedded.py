@@ -81,7 +81,8 @@ class EmbeddedBroker:
         self._run: GuardedServer | None = None
         # The previous server's directory of retained messages, which is reused after a restart.
         self._kept: Path | None = None
-        self._avoid: Path | None = None  # the folder in which the previous server could not write
+        # A folder to avoid when restarting the server, because the server failed to write there.
+        self._avoid: Path | None = None
 
     async def start(self, timeout: float = START_TIMEOUT) -> Address:
         """Start the server and return its address, without credentials, once it accepts connections.

@@ -202,7 +202,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._expected = 0  # the length of the partial packet, if known
         self._out: list[bytes] = []  # output of the current event loop iteration
         self._room = 0  # bytes that still fit in the write buffer
-        # `_held` means that reading is paused. asyncio already uses the name `_paused` for writing.
+        # `_held` is true while reading from the socket is paused. It is not named `_paused`, because asyncio
+        # uses that attribute for paused writing.
         self._reading = self._held = False
 
     @property
@@ -225,7 +226,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._take(data)
 
     def _take(self, data: bytes) -> None:
-        # Flush replies from on_message at the end of this read, which saves one event loop iteration.
+        # The on_message callback may publish replies. Send them as soon as this input is handled, instead of
+        # in the next event loop iteration.
         self._reading = True
         self._dispatch(data)
         self._reading = False

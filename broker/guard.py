@@ -35,8 +35,8 @@ _UNSTORED = (
     b"[WRN] Stream create failed for ",
     b"[WRN] Filesystem permission denied while writing ",
 )
-# Two fragments of the log line for a JetStream consumer whose files could not be created. Creating a consumer
-# can fail for other reasons too, so both fragments must match.
+# nats-server logs a line with both of these fragments when its storage layer (JetStream) cannot create a
+# consumer's files. The first fragment alone would also match unrelated failures.
 _CONSUMER = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
 _LONGEST = 100_000  # the maximum number of bytes buffered per log line
 
@@ -198,7 +198,9 @@ def _remove(directory: str) -> None:
 
 
 def _noted(number: int, frame: object) -> None:
-    """Do nothing. Installing a handler makes Python write the signal number to the wakeup descriptor."""
+    """Handle a signal by doing nothing. The handler exists because Python reports a signal through
+    ``signal.set_wakeup_fd`` only if it has a handler.
+    """
 
 
 if __name__ == "__main__":

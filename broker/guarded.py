@@ -84,7 +84,8 @@ class GuardedServer:
                 )
             )
             try:
-                # Without the shield, cancellation would kill the guard process and orphan the server.
+                # Protect the guard process's launch from cancellation. Cancelling it would kill the guard and
+                # leave the broker server running unsupervised.
                 self._guard = await asyncio.shield(spawning)
             except asyncio.CancelledError:
                 self._guard = await spawning
@@ -153,8 +154,8 @@ def _kill(pid: int) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-# The pipes whose closing tells each guard process to stop its broker. A forked child must close its copies,
-# or the broker would outlive this process. Exec closes them automatically.
+# This process holds one pipe to each guard process, which stops its broker when the pipe closes. A forked
+# child must close its copies, or the broker would outlive this process. Exec closes them automatically.
 _lifelines: set[int] = set()
 
 

@@ -60,8 +60,9 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
     except ssl.SSLError:
         raise BadCertificate(f"ca = {ca}: holds no certificate; expected PEM") from None
     if ca is not None:
-        # Turn off Python 3.13's strict mode, which requires certificate extensions that `openssl req -x509`
-        # omits. Those extensions protect against third-party authorities, but the user has chosen this one.
+        # Accept certificates made by `openssl req -x509`, which lack extensions that Python 3.13's strict
+        # mode requires. Those extensions guard against third-party certificate authorities, but here the user
+        # has chosen the authority.
         made.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert is not None:
         try:

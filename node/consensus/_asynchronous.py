@@ -1,5 +1,5 @@
-"""Weighted averages of arrays in asynchronous mode. On a time-varying graph, each agent selects the active
-edges by its own step count, since there are no common rounds.
+"""Compute weighted averages of arrays among asynchronous agents. These agents share no round number, so on a
+time-varying graph each uses its own step count to decide which edges are active.
 """
 
 from __future__ import annotations
@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 Setup = tuple[int, int, Any]  # the number of agents, the diameter and the range of the inputs
-# The maximum length of a vector that can be averaged asynchronously. Several arrays of this length must fit
-# in one message: the estimates' ranges in two rounds, a link's flow, an average and the result.
+# The longest vector that can be averaged asynchronously without exceeding the message size limit. One message
+# may carry several arrays of this length: the minimum and maximum estimates of two rounds, the net value
+# transferred over a link, an average and the result.
 MOST_NUMBERS = 16_000
 
 
@@ -35,7 +36,9 @@ class AsynchronousAverage:
         self._stalled: str | None = None
 
     def plan(self) -> AsynchronousPlan[Any]:
-        """Return the set-up, stopping and averaging protocols as a plan that ``free_run`` can execute."""
+        """Return the three protocols of an asynchronous averaging run: set-up, averaging and stopping. The
+        function ``free_run`` executes them.
+        """
         return AsynchronousPlan(self._set_up, self._stop, newest, self._mix, self._result, tuple, tuple)
 
     def _set_up(self) -> Protocol:
@@ -64,7 +67,7 @@ class AsynchronousAverage:
             tick += 1
             if heard.decision is not None or tick == config.rules["stopping"].get("max_rounds"):
                 return tuple(values.tolist())
-            # Validate the messages here, because those that arrived during the set-up have not been checked.
+            # Drop invalid messages. Messages that arrived before averaging began have not been validated yet.
             mixer.receive({j: body for j, body in heard.direct.items() if mixer.accepts(body)})
 
     def _stop(self, setup: Setup, resume: Any) -> Protocol:

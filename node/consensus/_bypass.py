@@ -26,13 +26,14 @@ if TYPE_CHECKING:
 Edge = tuple[str, str]
 View = tuple[int, tuple[Edge, ...]]
 
-# The number of ticks without a message after which an edge is suspected to be broken. The limit grows by this
-# amount whenever the set of bypassed edges changes, so that slow edges end up tolerated.
+# An agent suspects that an edge is broken after this many of its own steps (ticks) without a message. Each
+# change to the set of bypassed edges adds this amount to the timeout, so edges that are merely slow are
+# eventually tolerated.
 PATIENCE = 40
 _VIEW = row(COUNT, many(row(ID, ID)))
-_PROBES = many(
-    row(ID, ID, FLAG)
-)  # the agent that asks, the neighbour that it misses, whether it is the reply
+# A probe tests whether a silent neighbour can be reached by another path. Its fields are (probing agent,
+# silent neighbour, whether this is the reply).
+_PROBES = many(row(ID, ID, FLAG))
 _SHARED = ("value", "agents", "diameter", "exact", "satisfied", "stopped", "stalled")
 
 
@@ -53,9 +54,11 @@ class EdgeMonitor:
         self.tick: int
         self.view: View
         self.tick, self.view, probes, seen = state or (0, (0, ()), (), ())
-        # Maps each flooded request or reply about a silent edge to the tick at which it arrived.
+        # When an edge goes silent, an agent floods a probe to reach its neighbour by another path. This maps
+        # each probe or reply to the local step at which it arrived.
         self.probes = dict(probes)
-        # Maps each neighbour to the last tick number it sent, and this agent's tick when that arrived.
+        # Used to detect silent edges. Maps each neighbour to (its latest step number, the local step at which
+        # that number arrived).
         self._seen = dict.fromkeys(self._neighbours, (-1, 0)) | dict(seen)
 
     def pack(self) -> tuple[Any, ...]:
@@ -122,8 +125,9 @@ def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig
         return ignored or say.accepts is None or say.accepts(body[4], src)
 
     def is_usable(say: Say, heard: Heard, j: AgentId) -> bool:
-        """Return whether neighbour ``j``'s message is valid for the current set of bypassed edges. It is
-        validated again because that set may have changed since it arrived.
+        """Return whether the consensus protocol may use neighbour ``j``'s message. Both agents must be
+        bypassing the same edges. The message is validated again, because those edges may have changed since
+        it arrived.
         """
         body, direct = heard.messages.get(j), heard.direct.get(j)
         if body is None or body[1] != view or body[4] is None:
@@ -156,7 +160,8 @@ def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig
                 if shared is None:
                     continue
                 fields = dict(zip(_SHARED, shared, strict=True))
-                # If max_rounds ended the neighbour's run, this agent will reach that limit by itself.
+                # A finished, silent neighbour blocks this agent only if the stopping rule ended its run. If
+                # it merely reached max_rounds, this agent will reach that limit by itself.
                 blocked = fields["stopped"] is not None and monitor.is_silent(j)
                 if blocked or body is None or theirs != monitor.view:
                     result = ConsensusAgentResult(config.rules["primitive"], rounds=monitor.tick, **fields)

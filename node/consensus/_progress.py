@@ -23,22 +23,24 @@ if TYPE_CHECKING:
 
 Position = tuple[float, ...]
 
-# The length of the first observation interval, in rounds. It is longer on graphs of large diameter.
+# The agents check for progress after each observation interval. The first interval lasts this many rounds, or
+# more on graphs of large diameter.
 FIRST_INTERVAL = 256
 SAMPLES = 16  # how often an agent samples its iterate in each observation interval
-# An observation interval counts as progress if the distance that the agents' iterates travel has shrunk by
-# this factor.
+# Shrinking movement counts as progress. To qualify, the agents' iterates must travel less than this fraction
+# of the shortest distance travelled in any earlier observation interval.
 SHRINKAGE = 0.7
 PATIENCE = 2  # consecutive intervals without progress that make a stall
-# Thresholds for deciding that an agent's iterate moves only because of rounding. One bounds its net
-# displacement and one the distance travelled, both per round and relative to the iterate's magnitude.
+# An iterate that moves less than these thresholds is assumed to move only by rounding error. ROUNDING_DRIFT
+# applies to its net displacement, and ROUNDING_PATH to the total distance travelled. Both are per round and
+# relative to the iterate's magnitude.
 ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
 SUMMARY = many(AMOUNT, 3, 3)
 
 
 class Trace(NamedTuple):
-    """How one agent's iterate has moved in the current observation interval, and the largest absolute
-    coordinate that the iterate has ever had.
+    """A record of how one agent's iterate has moved in the current observation interval, used to detect
+    stalls. It also holds the largest absolute coordinate seen in the whole run.
     """
 
     start: Position = ()
@@ -128,8 +130,9 @@ class Progress:
         return True
 
     def decide(self, path: float, drift: float, size: float) -> None:
-        """Decide whether the last observation interval showed progress, and set ``stalled`` after repeated
-        failures. The arguments are the maxima over all agents of the values from ``Trace.summarise``.
+        """Decide whether the iteration is still making progress, and set ``stalled`` if it repeatedly is not.
+        The arguments describe the iterates in the last observation interval: distance travelled, net
+        displacement and magnitude. Each is the maximum over all agents.
         """
         noise = ROUNDING_DRIFT * self._start * size
         rounding = path <= ROUNDING_PATH * self._start * size
@@ -139,8 +142,9 @@ class Progress:
             self._failures = 0
             return
         if not self.faltered and not rounding:
-            # Reset the baseline for measuring progress (the shortest distance travelled in an interval),
-            # since the caller may now switch to another iteration method.
+            # Progress has failed for the first time, so the caller may switch to another iteration method.
+            # Forget the shortest distance travelled so far, so that the new method is not judged against the
+            # old one.
             self._shortest = sys.float_info.max
         self.faltered = True
         self._failures += 1
@@ -167,7 +171,7 @@ class ProgressMonitor:
         self.progress = Progress(1, proved=proved)  # replaced once the diameter is known
 
     def watch(self, rule: Factory, diameter: int, resume: Any = None) -> Protocol:
-        """Extend a stopping rule so that it also decides to stop when ``progress.stalled`` is set."""
+        """Wrap a stopping rule so that the agents also stop when their iteration has stalled."""
         return self._watch(rule, diameter, resume) if self._enabled else rule(resume)
 
     def _watch(self, rule: Factory, diameter: int, resume: Any) -> Protocol:

@@ -49,8 +49,8 @@ class MonitoredRule:
         return (self._extended if self._maxima else self._plain)(body, src)
 
     def word(self, k: int) -> Any:
-        """Return the stopping-rule message of the group's k-th agent, with any stall statistics being
-        flooded.
+        """Return the message that the group's k-th agent sends to help decide when to stop. During a check
+        for stalls, it also reports how far the agents' iterates have moved.
         """
         word = self._rule.word(k)
         return (word, tuple(float(column[k]) for column in self._maxima)) if self._maxima else word

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
-# The smallest and the largest input; empty if the tolerance is absolute.
+# The smallest and the largest input of all agents. The tuple is empty if the stopping tolerance is absolute,
+# since only a relative tolerance needs them.
 Bounds = tuple[float, ...]
 
 

@@ -23,15 +23,16 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentId, Heard
 
 Array = NDArray[np.float64]
-# What the root sends to all agents: the summed arrays (after ``Wave.finish``, if set) and the maxima.
+# The result that the spanning tree's root sends to all agents: the sums and the maxima of their inputs. If a
+# ``Wave.finish`` function is given, its output replaces the sums.
 Reply = tuple[list[Array], list[float]]
 _KIND = "wave"
 
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """One agent's input to a wave, a pass that aggregates values up the spanning tree and sends the result
-    back down. All agents must use the same array shapes.
+    """One agent's input to an aggregation over the spanning tree (a wave). Values are combined on their way
+    up the tree, and the result is sent back down. All agents must use the same array shapes.
 
     Attributes:
         sums: the arrays to add.
@@ -82,8 +83,8 @@ def run_wave(
             return total
         return _pack(wave.finish(_unpack(total, shapes)), total[summed:])
 
-    # `value` first holds the sums of this agent's subtree, and later the root's reply. It is False if any
-    # number is not finite.
+    # `value` is what this agent passes on: first its subtree's sums on their way up the tree, then the
+    # overall result on its way down. False signals that some number was not finite.
     now, value = resume or (0, _pack(wave.sums, wave.maxima))
     send_up, send_down, end = tree.depth - tree.hops, tree.depth + tree.hops, 2 * tree.depth
     events = sorted((send_up - 1, send_up, send_down - 1, send_down, end))

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, TypeGuard
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-# The value that an agent passes to the stopping rule while it has no estimate. None cannot be used, because
-# it means that the previous value still holds, and the rule would use an outdated estimate.
+# An agent that has no estimate reports this value to keep the agents from stopping. It cannot report None,
+# because the stopping rule reads None as "unchanged" and would use an outdated estimate.
 VETO = math.inf
 
 

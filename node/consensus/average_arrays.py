@@ -51,8 +51,8 @@ class Averages(abc.ABC):
 
     @property
     def report(self) -> Vector:
-        """The agents' estimates, as passed to the stopping rule that measures their spread. The entry of an
-        agent without a valid estimate is not finite.
+        """Each agent's estimate of the mean, for the convergence test. A non-finite entry means that the
+        agent has no valid estimate.
         """
         return self.estimate
 

@@ -28,8 +28,9 @@ if TYPE_CHECKING:
 
 
 def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
-    """Find the number of agents and the graph's diameter by flooding ids. Each message holds a list of ids, a
-    bitmask that marks the newly seen ones, and the largest known eccentricity.
+    """Find the number of agents and the graph's diameter by flooding agent ids. Each message lists ids, with
+    a bitmask that marks those the sender has just learned. It also carries the largest distance between two
+    agents found so far.
 
     Raises:
         ValueError: if neighbours report more than MOST_AGENTS agents. The message names the neighbour.
@@ -67,7 +68,7 @@ def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
 
 
 def named(ids: Sequence[AgentId], bits: bytes) -> list[AgentId]:
-    """Return the ids that a message's bitmask selects."""
+    """Decode a set of agents from a bitmask, in which bit k stands for ``ids[k]``."""
     return [ids[k] for k in _set_in(bits)]
 
 
@@ -81,7 +82,7 @@ def _set_in(bits: bytes) -> Indices:
 
 
 class _Roll:
-    """An assignment of bit positions to all agent ids that this group of agents has seen.
+    """A numbering of the agent ids seen so far, which lets sets of agents be stored as bitmasks.
 
     All agents of another group share one tuple of ids, which is validated and translated once per round. A
     reference to it is kept during the round, so that its ``id()`` cannot be reused.

@@ -21,13 +21,15 @@ if TYPE_CHECKING:
 # The work after which the search gives up, counted as branches explored times agents. Reaching this limit
 # takes a few seconds.
 EFFORT = 400_000
-# The number of Laplacian eigenvectors that are used to propose cuts.
+# The heuristic search finds candidate cuts by sorting the agents along eigenvectors of the graph's Laplacian.
+# It uses this many eigenvectors.
 VECTORS = 8
 # The largest graph for which dense matrices are used, since eigenvectors take cubic time.
 MOST_SPECTRAL = 1500
 # A memory limit on each batch of candidate sets: the number of sets times the number of agents.
 _AT_ONCE = 2_000_000
-# The number of candidates tried in graphs that are too large for dense matrices.
+# The number of candidate sets of agents that the heuristic search tries if the graph is too large for dense
+# matrices.
 _FEW = 400
 
 
@@ -111,8 +113,8 @@ class _Search:
 
     def run(self, branches: int) -> tuple[tuple[int, int] | None, bool]:
         barred = 0
-        # Start with agents of low degree. The closed sets around them are small, and later searches can
-        # exclude these agents.
+        # Try to grow a closed set from each agent in turn, lowest degree first. Such agents yield small sets,
+        # and an agent that has been tried can be left out of later attempts.
         for k in sorted(range(len(self.near)), key=lambda k: (self.near[k].bit_count(), k)):
             open_ = [(1 << k, barred)]
             while open_:
@@ -146,8 +148,8 @@ class _Search:
         """
         near, r, most = self.near, self.r, len(self.near) // 2
         while inside.bit_count() <= most:
-            # Branch at the set's most constrained agent. Excluding a few of its neighbours forces all its
-            # other neighbours into the set.
+            # Choose where the search branches next: at the member with the most neighbours already barred
+            # from the set. Barring a few more forces all its other neighbours into the set.
             forced, pressed, pressure = 0, -1, (-1, 0)
             for k in members(inside):
                 lost = (near[k] & barred).bit_count()
@@ -164,13 +166,14 @@ class _Search:
             if pressed < 0:
                 return inside, barred, -1
             free = near[pressed] & ~inside & ~barred
-            # Branch on the neighbour with the most in-neighbours in the set, as it most likely belongs there.
+            # The search next tries one undecided neighbour both inside and outside the set. Choose the one
+            # with the most in-neighbours inside, since it most likely belongs there.
             return inside, barred, max(members(free), key=lambda j: ((near[j] & inside).bit_count(), -j))
         return None
 
     def _barred(self, barred: int, new: int) -> int:
-        """Add the ``new`` agents to those barred from the set being built, and return all barred agents. Any
-        agent with at least ``r`` barred in-neighbours is barred in turn.
+        """Bar the agents in ``new`` from the closed set that the search is building, and return all barred
+        agents. An agent with ``r`` or more barred in-neighbours cannot be in that set, so it is barred too.
         """
         while new:
             barred |= new
@@ -185,7 +188,9 @@ class _Search:
 
 
 def _sides(links: NDArray[np.float32]) -> NDArray[np.bool_]:
-    """Return the candidate sets as a boolean matrix with one row per set and one column per agent."""
+    """Return sets of agents that may be only weakly connected to the rest of the graph. The result is a
+    boolean matrix with one row per set and one column per agent.
+    """
     n = len(links)
     ball = np.eye(n, dtype=bool)
     sides = [ball]
@@ -206,8 +211,8 @@ def _sides(links: NDArray[np.float32]) -> NDArray[np.bool_]:
 
 
 def _peel_all(sides: NDArray[np.bool_], links: NDArray[np.float32], r: int) -> NDArray[np.bool_]:
-    """Apply ``peel`` to many sets of agents at once. Each row of ``sides`` is one set, and is reduced to its
-    largest closed subset.
+    """Shrink many sets of agents at once, until every remaining member has fewer than ``r`` in-neighbours
+    outside its set. This is the vectorised ``peel``; each row of ``sides`` is one set.
     """
     left = sides.copy()
     while True:

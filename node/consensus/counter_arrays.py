@@ -48,7 +48,9 @@ class TreeCounters:
         self._stop = np.full(len(trees), NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """Return the k-th agent's message: its convergence counter and the round announced for stopping."""
+        """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
+        are to stop.
+        """
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
@@ -86,7 +88,9 @@ class Counters:
         self._stop = np.full(edges.count, NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """Return the k-th agent's message: its convergence counter and the round announced for stopping."""
+        """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
+        are to stop.
+        """
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
 
-# The state of one link: the neighbour's id, the flow to it, its latest estimate (None before its first
-# message), and the tick at which it sent that estimate.
+# What an agent stores about one neighbour: (id, net value transferred to it, its latest estimate of the mean,
+# the step at which it sent that estimate). The estimate is None before the neighbour's first message.
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
 
@@ -53,8 +53,8 @@ def flow_updating(
         ValueError: if ``x`` is not finite.
     """
     x = finite_input(x)
-    # Maps each neighbour to the flow towards it, its latest estimate and the tick of that estimate. The
-    # estimate is None until the neighbour's first message arrives.
+    # Maps each neighbour to (net value transferred to it, its latest estimate of the mean, the step at which
+    # it sent that estimate). The estimate is None before the neighbour's first message.
     links: dict[AgentId, tuple[float, float | None, int]]
     if resume is None:
         tick, quiet, residual = 0, False, math.inf
@@ -64,7 +64,8 @@ def flow_updating(
         links = {j: (flow, theirs, seen) for j, flow, theirs, seen in ledger}
     while True:
         snapshot = (tick, quiet, residual, tuple((j, *link) for j, link in links.items()))
-        # Adjust the flows so that this agent and its known neighbours move to their common average.
+        # Average this agent's estimate with those received from its neighbours. Then adjust the value
+        # transferred to each of them (the flow), so that all these estimates equal that average.
         own = x - math.fsum(flow for flow, _, _ in links.values())
         known = [theirs for _, theirs, _ in links.values() if theirs is not None]
         average = (own + sum(known)) / (1 + len(known))

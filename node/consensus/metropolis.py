@@ -108,7 +108,9 @@ def square_of(rho: float | None) -> float | None:
 
 
 def next_omega(omega: float, squared: float, rounds: int) -> float:
-    """Return the Chebyshev weight for the round after ``rounds``, which counts from 0."""
+    """Return the extrapolation weight for the next round of Chebyshev acceleration. ``omega`` is the current
+    weight, and ``rounds`` is the current round, counted from 0.
+    """
     return 1.0 / (1.0 - squared * (0.5 if rounds == 0 else 0.25 * omega))
 
 

@@ -75,8 +75,8 @@ def ratio(
         y, z, estimate, report, residual, rounds, ledger = resume
         links = {j: list(amounts) for j, *amounts in ledger}
     while True:
-        # Take the snapshot before sharing the numerator and denominator with the neighbours. A restored agent
-        # then recomputes exactly the same shares.
+        # Take the crash-recovery snapshot before computing this round's messages. An agent restored from it
+        # then sends exactly the same messages again.
         snapshot = (y, z, estimate, report, residual, rounds, tuple((j, *sums) for j, sums in links.items()))
         a, b = y / (1 + len(links)), z / (1 + len(links))
         for sums in links.values():
@@ -114,7 +114,8 @@ def ratio(
         stands = z > LEAST
         if stands:
             estimate = y / z
-        # Keep the previous residual if no new shares arrived.
+        # The residual is the largest difference between this agent's estimate and a neighbour's. Keep its
+        # previous value if the neighbours sent nothing new.
         residual = max((abs(e - y / z) for e in shares), default=residual) if stands else math.inf
         report = y / z if stands else VETO
         if tolerance is not None:
@@ -126,5 +127,5 @@ def ratio(
 def accepts(body: object, src: AgentId) -> bool:
     """Return whether a message body is empty or a valid pair of running sums."""
     if body is None:
-        return True  # the sums were sent as direct messages
+        return True  # the broadcast is empty when each neighbour gets its sums in a direct message
     return type(body) is tuple and len(body) == 2 and plausible(body[0]) and plausible(body[1])

@@ -20,8 +20,8 @@ Cut = tuple[tuple[str, ...], tuple[str, ...]]
 
 # Up to this many agents, all subsets are tested. The 2^18 subsets take well under a second.
 EXACT_UP_TO = 18
-# The work limit of a first, short search. That search decides robustness for most graphs that are sparse or
-# clearly robust.
+# The robustness test begins with a short search, which has this work limit. It suffices for most graphs that
+# are sparse or clearly robust.
 A_LITTLE = 20_000
 
 
@@ -57,8 +57,9 @@ def _cut(near: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
     n = len(near)
     if n <= EXACT_UP_TO:
         return _exact(near, r), True
-    # A graph whose degrees are all this high is robust, so skip the search. The smaller of two disjoint sets
-    # has at most half of the n agents, so each member has at least degree - n/2 + 1 in-neighbours outside it.
+    # Skip the search if every in-degree is at least n // 2 + r - 1, since the graph is then r-robust. Of any
+    # two disjoint sets, the smaller holds at most half of the n agents. Each of its members therefore has at
+    # least r in-neighbours outside it.
     if min(own.bit_count() for own in near) >= n // 2 + r - 1:
         return None, True
     found, proven = search(near, r, A_LITTLE)
@@ -74,14 +75,15 @@ def _exact(near: Sequence[int], r: int) -> tuple[int, int] | None:
     counts = np.zeros(1 << 9, dtype=np.uint8)
     for bit in range(9):
         counts += ((np.arange(1 << 9) >> bit) & 1).astype(np.uint8)
-    closed = np.ones(1 << n, dtype=bool)  # whether no member of the subset has r in-neighbours outside
+    # One flag per set of agents. A set is closed if each member has fewer than r in-neighbours outside it.
+    closed = np.ones(1 << n, dtype=bool)
     for k in range(n):
         outside = ~masks & np.uint32(near[k])
         heard = counts[outside & 0x1FF] + counts[outside >> 9]
         closed &= (masks >> k & 1 == 0) | (heard < r)
     closed[0] = False
-    # For each set of agents m (a bitmask), within[m] is a subset of m that is marked in `closed`, or 0 if
-    # there is none. It is computed in one pass over all subsets per bit.
+    # To find two disjoint closed sets, build a lookup table: within[m] is a closed subset of the agents in
+    # bitmask m, or 0 if there is none. Building it takes one pass over the table per agent.
     within = np.where(closed, masks, np.uint32(0))
     for k in range(n):
         halves = within.reshape(-1, 2, 1 << k)

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
 EXACT = ("minimum", "maximum", "set", "tree", "diameter")
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
-# The consensus algorithms allowed in asynchronous mode. The others would be wrong there, or no faster.
+# The consensus algorithms that may run asynchronously. The others would give wrong results, or be no faster
+# than in synchronous rounds.
 FREE = ("ratio", "flow", "set")
 
 
@@ -152,8 +153,8 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
 
 
 class _Averaging:
-    """An averaging protocol and its stopping rule, which share one stall detector. Both are adjusted to the
-    range of all agents' inputs if the tolerance is relative.
+    """Creates one agent's averaging protocol and stopping rule, and connects both to one stall detector. If
+    the stopping tolerance is relative, both take the range of all agents' inputs into account.
     """
 
     def __init__(self, part: AgentConfig) -> None:
@@ -161,8 +162,8 @@ class _Averaging:
         self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
 
     def average(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
-        """Run the averaging protocol on the input's offset from the midpoint of ``bounds``, and pass each
-        estimate to the stall detector.
+        """Run the averaging protocol, and pass each estimate to the stall detector. If ``bounds`` gives the
+        range of all agents' inputs, first subtract its midpoint from this agent's input.
         """
         protocol = average(centre(self._part, bounds), agents, diameter, resume)
         try:

@@ -57,8 +57,8 @@ def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 
 
 def _start(part: AgentConfig, resume: Any) -> Protocol:
-    """Return the asynchronous consensus protocol over all neighbours listed in ``part``, without bypassing
-    any edge that goes silent.
+    """Create one agent's asynchronous consensus protocol. It uses every neighbour in the configuration
+    ``part``, even one that stops responding.
     """
     primitive, values = primitive_of(part)
     if applies(part.rules, part.private):
@@ -69,8 +69,8 @@ def _start(part: AgentConfig, resume: Any) -> Protocol:
         bounds = () if primitive == "set" else (yield from agree_on_bounds(part, routes.diameter))
         return len(routes.agents), routes.diameter, *bounds
 
-    # The plan's set-up returns the number of agents and the diameter. If the tolerance is relative, the
-    # smallest and largest input follow.
+    # Below, `size` holds what the agents discover at the start: their number and the graph's diameter. With a
+    # relative stopping tolerance, it also holds their smallest and largest input.
     plan: AsynchronousPlan[Any]
     if primitive == "set":
         plan = AsynchronousPlan(

@@ -109,7 +109,7 @@ class _CommittedAgent:
 
     @property
     def record(self) -> Record:
-        """The commitment, in the form in which it is flooded."""
+        """The hash that commits this agent to its value, wrapped in a tuple for flooding."""
         return (seal(self.me, self.context, self.nonce, self.value),)
 
     def opened(

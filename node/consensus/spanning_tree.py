@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 Numbers = tuple[float, ...]
 Partial = tuple[Numbers, ...]  # per coordinate, an exact sum stored as non-overlapping doubles
-# The aggregate of a subtree: sums, maxima, top values of each list, number of agents, height and diameter.
+# What an agent tells its parent about its subtree: (sums, maxima, largest values of each input list, number
+# of agents, height, diameter).
 Account = tuple[Partial, Numbers, Partial, int, int, int]
 # The message that the root sends down the tree: the aggregate of all agents, the smallest id among the root's
 # children, and the round in which all agents finish.
@@ -51,8 +52,8 @@ class SubtreeSummary:
 
 @dataclass(frozen=True, slots=True)
 class ConvergecastResult:
-    """One agent's result of aggregating values over a spanning tree. The aggregates and the facts about the
-    whole tree (``total`` to ``rounds`` below) are equal at all agents.
+    """One agent's result of aggregating values over a spanning tree. The attributes from ``total`` to
+    ``rounds`` describe the whole tree, so they are the same at all agents.
 
     Attributes:
         total: the correctly rounded sums.
@@ -168,7 +169,8 @@ def convergecast(
             kind="tree",
             accepts=accepts,
             snapshot=(round_, root, hops, parent, ready, children, down),
-            # Until the final round, the state changes only if a neighbour's message changes.
+            # Declare for how many rounds this agent may be skipped if its neighbours repeat their messages.
+            # Repeated messages do not change its state before the final round.
             steady=down[2] - round_ - 1 if down is not None and ready is not None else _LONG,
         )
         round_ += 1 + heard.skipped
@@ -193,8 +195,9 @@ def convergecast(
 def _account(
     me: AgentId, root: AgentId, parent: AgentId, own: Account, said: Mapping[AgentId, Any], most: int
 ) -> tuple[Account | None, Children]:
-    """Return the aggregate of this agent's subtree, and the aggregate of each child's subtree. Return (None,
-    ()) while a neighbour names another root or a child has not sent its aggregate.
+    """Combine this agent's values with those of its children in the spanning tree. Return (aggregate of the
+    whole subtree, aggregate of each child). If a neighbour still disagrees about the root or a child has not
+    reported, return ``(None, ())``.
     """
     children = []
     for j, (their_root, _, their_parent, account, _) in said.items():
@@ -295,4 +298,5 @@ def _accepts(sums: int, maxima: int, largest: int, most: int) -> Accepts:
     partials, ranked = many(many(REAL, 0, _MOST), sums, sums), many(many(REAL, 1, most), largest, largest)
     account = row(partials, reals(maxima), ranked, COUNT, COUNT, COUNT)
     down = row(account, text(0, 64), integer(0, 2**62 - 1))
-    return row(ID, COUNT, ID, optional(account), optional(down))  # root, hops, parent, ready, down
+    # A message is (root id, hops to the root, parent id, aggregate of the sender's subtree, final result).
+    return row(ID, COUNT, ID, optional(account), optional(down))

@@ -40,7 +40,7 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
     if not 0.0 <= tolerance < math.inf:
         raise ValueError(f"expected a tolerance >= 0, got {tolerance}")
     length = max(1, diameter)
-    # The averaging protocol has not supplied an estimate yet, so the first window of rounds cannot end the
+    # The agents have no estimates to compare at the start, so the first convergence check never stops the
     # run.
     left, pair, stop = resume if resume is not None else (length, None, False)
     while True:

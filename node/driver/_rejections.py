@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
-# A stall is a series of at least COUNT rejections over at least SECONDS, with no valid message in between.
+# An agent counts as stalled once it has rejected at least COUNT consecutive messages from one neighbour, over
+# at least SECONDS seconds.
 COUNT, SECONDS = 5, 3.0
 
 
@@ -37,7 +38,9 @@ class RejectionLog:
             self.stall = None
 
     def count_blocking(self, sender: AgentId, now: float) -> None:
-        """Record that the agent cannot proceed without the message that it has just rejected."""
+        """Count the rejection of a message that the agent needs in order to proceed. Mark the agent as
+        stalled if such rejections persist.
+        """
         since, count = self._series.get(sender, (now, 0))
         self._series[sender] = since, count + 1
         if count + 1 >= COUNT and now - since >= SECONDS:

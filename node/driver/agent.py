@@ -145,8 +145,8 @@ class Agent:
         self._snapshot_every = snapshot_every
         self.memory = Memory(self.id, store)
         self.incarnation, left = self.memory.begin(incarnation, forgotten)
-        # An agent that restarts without its state can rejoin its neighbours only if all of them begin the
-        # computation again (a new epoch).
+        # Note whether this agent lost its state in a restart. If so, it can rejoin only by making its
+        # neighbours start the computation over.
         self.amnesic = self.forgot = self.incarnation > 0 and left is None
         self.neighbours = Neighbours(part, clock(), self.pace, () if left is None else left.absent)
         self.quitted = False
@@ -279,7 +279,9 @@ class Agent:
         self.keeper.resume(self.clock())
 
     def live_with(self, names: frozenset[AgentId]) -> None:
-        """Register the agents that run in the same process and are reachable without link faults."""
+        """Tell the failure detector which agents it need not suspect when they are silent. They run in this
+        process, and no faults are injected on the links to them.
+        """
         now = self.clock()
         self.neighbours.liveness.live_with(names, now)
         self.announcer.spoken(now)
@@ -295,13 +297,13 @@ class Agent:
         """Raise this process's incarnation (restart) number to more than ``above``. If several processes
         claim to run the same agent, neighbours accept only the one with the highest number.
         """
-        # Cap the incarnation number at its maximum. If another process of this agent already has that number,
-        # neighbours accept both processes.
+        # The incarnation (restart) number must fit in a message header, so cap it. If two processes run this
+        # agent and both reach the cap, neighbours accept both.
         self.incarnation = min(above + 1, COUNT_LIMIT - 1)
         self.memory.live(self.incarnation)
         if self.state is JOINING:
-            # The other process that ran this agent may have sent messages unknown to this one. Treat that as
-            # if this agent had lost its state.
+            # Another process has run this agent, and this process does not know which messages it sent.
+            # Recover as if the agent had lost its state.
             self.amnesic = self.forgot = True
             self.telemetry = Telemetry(self.run, self.id, self.incarnation, self._part.record_every)
             self._start_afresh(0)
@@ -357,8 +359,8 @@ class Agent:
             return self.reject("far-epoch")
         if message.incarnation != life:
             if self.free and message.incarnation > life and src not in known.greeted:
-                # The restarted neighbour's first status message was lost. Suspecting the neighbour makes this
-                # agent request that status.
+                # The neighbour has restarted, but the status message that announced this was lost. Mark the
+                # neighbour as possibly failed, which makes this agent request its status.
                 known.liveness.will(src, self.clock())
             return self.reject("stale-incarnation" if message.incarnation < life else "unannounced-life")
         known.liveness.heard(src, self.clock())
@@ -370,8 +372,8 @@ class Agent:
                 return self.reject("stale-epoch")
             known.speaks(src, message.epoch)
             if self.amnesic:
-                # Ignore the neighbour's newer computation. This agent has lost its state, and is about to
-                # make all agents start over anyway.
+                # The neighbour has restarted the computation, but do not join it. This agent has lost its
+                # state, and is about to make all agents start over anyway.
                 return self.reject("stale-epoch")
             if not self.may_restart(src):
                 return None
@@ -454,14 +456,15 @@ class Agent:
     # Running the protocol
 
     def start_when_ready(self) -> None:
-        """Start or resume the protocol if the agent is ready. The broker must have echoed the agent's own
-        status, and in rounds mode the neighbours must normally have announced themselves too.
+        """Start or resume the protocol if the agent is ready. The agent must first receive its own status
+        message back from the broker. In a synchronous run, it normally also waits for every neighbour's
+        status.
         """
         if self.state is not JOINING or not self.announcer.echoed:
             return
-        # An agent that recovered its result does not wait for its neighbours, since they may have left. An
-        # agent that lost its state needs every neighbour's status, to restart the computation under an unused
-        # epoch number.
+        # Decide whether to wait for the neighbours' status messages. An agent that recovered its final result
+        # does not wait, since they may have left. An agent that lost its state must wait: it will restart the
+        # computation, and needs an attempt number (epoch) that no neighbour has used.
         if (
             not self.neighbours.complete
             and (self.keeper.barrier or self.amnesic)
@@ -551,14 +554,16 @@ class Agent:
 
     @property
     def eager(self) -> bool:
-        """Whether the caller must call ``tick`` at ``deadline`` with millisecond precision, because a
-        retransmission timer is running.
+        """Whether a retransmission timer is running. If so, ``tick`` must be called at ``deadline`` with
+        millisecond precision.
         """
         return self.keeper.eager and self.state is not GONE
 
     @property
     def still_calling(self) -> bool:
-        """Whether this finished agent keeps sending heartbeats because a missing neighbour may return."""
+        """Whether this agent still sends heartbeats although it has finished. It does so while a missing
+        neighbour may return.
+        """
         return self.state is GONE and not self.quitted and self.neighbours.incomplete
 
     def tick(self, now: float) -> None:

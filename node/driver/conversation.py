@@ -19,11 +19,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
-# If the protocol fails, the error message names any received number above this magnitude as a possible cause.
-# Honest agents report divergence before sending one (``vicinal.mechanisms.game.play.DIVERGED``).
+# A received number above this magnitude is suspicious, because honest agents report divergence before they
+# get this far (``vicinal.mechanisms.game.play.DIVERGED``). If the protocol fails, the error names such a
+# number as a possible cause.
 HUGE = 1e100
-# A received message of more bytes than this is named as a possible cause when the protocol fails, since
-# forwarding it may exceed the message size limit.
+# A received message of more than this many bytes may be too large to forward. If the protocol fails, the
+# error names such a message as a possible cause.
 LONG = codec.SIZE_LIMIT // 4
 
 
@@ -57,9 +58,9 @@ class LinkTopics:
         return self._to[j]
 
     def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
-        """Encode the protocol's output for one round as (topic, payload) pairs. Normally the out-neighbours
-        share one broadcast. If they get direct messages, or a neighbour is excluded, each gets its own
-        payload.
+        """Encode the agent's messages for one round as (topic, payload) pairs. Normally one broadcast serves
+        all out-neighbours. They get separate payloads if any of them has a direct message, or if a neighbour
+        has been excluded from the computation.
         """
         encode, prefix, kind, to = codec.encode, self._prefix, say.kind, say.to
         if self._exclusive or (to and not self._listeners.isdisjoint(to)):
@@ -148,8 +149,8 @@ class ProtocolInstance:
         self._links, self._told_by = links, links.peers if self._keeps == 1 else links.hears
 
     def renew(self, links: LinkTopics) -> None:
-        """Re-encode the messages kept for retransmission, after the agent's incarnation (restart) number has
-        changed. ``links`` supplies the new message header.
+        """Update the headers of the messages kept for retransmission. Call this when the agent's incarnation
+        (restart) number changes. ``links`` supplies the new header.
         """
         self.relink(links)
         said = [(self._previous, self.round - 1), (self.saying, self.round)][-self._keeps :]
@@ -285,8 +286,8 @@ class ProtocolInstance:
             self._previous = Say(body, to=to, kind=kind)
             self.kept = [self._links.outgoing(self._previous, self.epoch, self.round - 1)]
         self.hear(None)
-        # Recreate the first measurement, unless a snapshot was restored, whose saved telemetry already
-        # includes it.
+        # If recovery starts from the protocol's beginning, record its first measurement again. If it starts
+        # from a snapshot, that measurement was already saved.
         if left.snapshot is None:
             self._remake()
 

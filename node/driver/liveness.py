@@ -97,8 +97,8 @@ class Liveness:
         """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
         least = self._pace * PATIENCE * HEARTBEAT
         if self._longest:
-            # Count a delay of this check as a gap between messages, since it is an early sign of a busy
-            # machine.
+            # Update the estimate of how long neighbours are usually silent. If this check itself ran late,
+            # count that as a silence too, since it is an early sign of a busy machine.
             self._silences.take(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
             self._longest = 0.0
         limit = min(max(least, self._silences.longest), MOST * least)
@@ -114,8 +114,8 @@ class Liveness:
             if now - at > limit if at is not None else now - self._born > STARTS * self._pace:
                 self._since.setdefault(peer, now)
         if self._since and now - max(self._myself, self._born, *self._heard.values()) > limit:
-            # No messages arrive at all, so this agent or the broker is cut off. Restart the timers after
-            # which suspected neighbours count as down.
+            # No messages arrive at all, so the fault lies with this agent's connection or the broker. Restart
+            # each suspected neighbour's grace period, so that none is wrongly declared down.
             self._since = dict.fromkeys(self._since, now)
 
     def silence(self, peers: Iterable[AgentId], now: float) -> float:

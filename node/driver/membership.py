@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 # Seconds between two requests to the broker for the status of a neighbour that seems to have failed. The
 # requests are needed because a neighbour announces its departure only once, and that message can be lost.
 ASK_EVERY = 2.0
-# For this many seconds after requesting a neighbour's status from the broker, an incoming status may be an
-# old retained message and not a sign of life.
+# The broker answers a request for a neighbour's status with a retained message, even if the neighbour is
+# dead. A status that arrives within this many seconds of a request is therefore no proof of life.
 ASKED = 1.0
 
 
@@ -110,8 +110,9 @@ class Membership:
         if src in known.absent:
             return
         if agent.state in (LINGERING, GONE):
-            # This agent has finished, so it keeps its result. Any agent that lacks the departed neighbour's
-            # last message will restart the computation.
+            # This agent has already finished, so it keeps its result although the neighbour has left. If
+            # another agent still needs a message from that neighbour, that agent will restart the
+            # computation.
             known.done.add(src)
             agent.leave_when_acknowledged()
         else:
@@ -132,8 +133,8 @@ class Membership:
         if epoch > agent.epoch and not agent.forgot:
             agent.enter_epoch(epoch)
         else:
-            # Restart under a new epoch number instead of adopting the neighbour's. An agent that lost its
-            # state may already have sent messages under that number.
+            # Start a new attempt at the computation (epoch) instead of joining the neighbour's attempt. An
+            # agent that lost its state may already have sent messages in that attempt.
             agent.open_epoch()
 
     def look(self, now: float) -> bool:

@@ -82,7 +82,8 @@ class Neighbours:
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._since = math.inf  # the time of this agent's first announcement
         self._left: set[AgentId] = set()  # neighbours that have left permanently
-        # Maps each active neighbour that has excluded this agent to the time at which that was first seen.
+        # A neighbour may exclude this agent from the computation while this agent still includes it. Maps
+        # each such neighbour to the time at which this agent first noticed.
         self._shunned: dict[AgentId, float] = {}
         self._dropped_at: dict[AgentId, float] = {}
         self._settle()
@@ -122,8 +123,8 @@ class Neighbours:
         self._left.add(src)
 
     def speaks(self, src: AgentId, epoch: int) -> None:
-        """Record which attempt at the computation (epoch) a neighbour is in, and forget any earlier departure
-        of that neighbour.
+        """Record that a neighbour is taking part in attempt number ``epoch`` of the computation. If it had
+        left the run, it now counts as present again.
         """
         self.epochs[src] = max(self.epochs[src], epoch)
         self._left.discard(src)
@@ -181,8 +182,8 @@ class Neighbours:
         self._settle()
 
     def renew(self, now: float) -> dict[AgentId, str]:
-        """Prepare to restart the computation. Exclude neighbours that have left or are about to count as
-        down, since they would soon force another restart.
+        """Prepare to restart the computation. Exclude neighbours that have left or will soon be declared
+        failed, since excluding them later would force another restart.
 
         Returns neighbour -> reason for the newly excluded neighbours.
         """
@@ -244,8 +245,8 @@ class Neighbours:
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:
-        """Return the neighbours that take part in the computation but are missing from the collection
-        ``there``.
+        """Return the neighbours that this agent is still waiting for. These are all participating neighbours
+        except those listed in ``there``.
         """
         seen = set(there)
         return tuple(j for j in self.peers if j not in seen)

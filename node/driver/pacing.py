@@ -25,8 +25,9 @@ GROWTH, CEILING = 1.5, 10.0
 # The number of rounds for which the retransmission timer stays on after a message was lost. At 1% loss, the
 # next loss usually occurs sooner.
 REMEMBERED = 16
-# The number of copies of each retransmission to send after a loss. They are written together and cost little.
-# At 30% loss, they reduce the share of unanswered requests from one in two to one in twenty.
+# After a message loss, each retransmission is sent this many times. The copies cost little because they are
+# written together. At 30% loss, one retransmission request in twenty then goes unanswered, instead of one in
+# two.
 AT_ONCE = 3
 # The random variation of the retransmission timeout, as a fraction of it. It keeps agents that wait for each
 # other from retransmitting simultaneously.

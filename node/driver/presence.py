@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 # The minimum seconds between two replies to requests for this agent's status.
 TELL_EVERY = 0.05
-# Heartbeats are sent this many times less often if all neighbours run in the agent's own process, since they
-# then serve only to reveal lost messages.
+# If all of an agent's neighbours run in its own process, its heartbeat interval is multiplied by this factor.
+# Heartbeats are then needed only to detect lost messages, not crashes.
 QUIET = 16.0
 
 _SAYS = {JOINING: JOIN, PLAYING: UP, LINGERING: DONE, GONE: LEFT}
@@ -57,8 +57,8 @@ class Presence:
         self._agent, self._publish, self._digest, self._nonce = agent, publish, digest, nonce
         self.topic = topics.status(agent.run, agent.id)
         self.echoed = False
-        # The identifier of the last other process that claimed this agent with a higher incarnation (restart)
-        # number.
+        # Used to detect a duplicate process. It identifies the last process that used this agent's id with a
+        # higher incarnation (restart) number than ours.
         self._above = ""
         self._told_at, self._called_at = -TELL_EVERY, agent.clock()
         self.spoken(self._called_at)
@@ -114,9 +114,9 @@ class Presence:
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
-            # Another process claims this agent with a higher incarnation (restart) number. The cause may be a
-            # clock reset or a forgery, so first take a still higher number. If the other process then raises
-            # its number again, it is really running, and this process exits.
+            # A status message has this agent's id but a higher incarnation (restart) number. It may be forged
+            # or date from before a clock reset, so first raise our number above it. If the same sender
+            # overtakes us again, it is a live duplicate, and this process exits.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
@@ -126,8 +126,8 @@ class Presence:
             agent.reject("later-life")
             agent.rise(heard.incarnation)
         elif heard.incarnation >= agent.incarnation and heard.state in (JOIN, UP):
-            # Two processes claim this agent. The one with the larger nonce exits, so both decide alike in any
-            # order of delivery.
+            # Two processes are running the same agent, so one must exit. Each has a unique token (nonce), and
+            # the one with the larger token exits. Both reach this decision in any order of delivery.
             if heard.nonce < self._nonce:
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process already runs this agent in run {agent.run} "

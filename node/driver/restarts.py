@@ -17,12 +17,12 @@ from vicinal.node.driver.liveness import HEARTBEAT
 if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
-# The maximum by which a neighbour's epoch number (its count of computation restarts) may exceed this agent's.
-# Without this limit, one message could exhaust all epoch numbers (``codec.COUNT_LIMIT``).
+# Each restart of the computation gets a higher number (epoch), which agents adopt from their neighbours. An
+# agent refuses to jump ahead by more than FAR, or one message could use up all epochs
+# (``codec.COUNT_LIMIT``). Using them up instead takes 2^42 messages, or 70,000 years at the allowed rate.
 #
-# With the limit and the rate limit, that takes 2^42 messages and 70,000 years. An agent that restarts at
-# epoch 0 can still catch up: even at ten restarts per second, an honest network needs over a day to get this
-# far.
+# An agent that restarts at epoch 0 can still catch up: even at ten restarts per second, an honest network
+# needs over a day to get this far.
 FAR = 1 << 20
 # The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST is
 # more than a series of crashes causes. A refused restart is requested again by the neighbour's next

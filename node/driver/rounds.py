@@ -44,9 +44,8 @@ class RoundSynchroniser(Synchroniser):
         self._next: dict[AgentId, Message] = {}
         self._said_at = -math.inf
         self._repeated: dict[AgentId, float] = {}  # neighbour -> time of the last retransmission to it
-        # The next two fields are reset in every round.
-        # Maps each neighbour to the time at which it was asked to retransmit, or to nan if it was asked
-        # repeatedly.
+        # Maps each neighbour to the time at which it was asked to retransmit, or to NaN if it was asked more
+        # than once. This field and the next are reset in every round.
         self._asked: dict[AgentId, float] = {}
         self._overdue: set[AgentId] = set()  # neighbours known to have sent this round's message
 
@@ -88,8 +87,8 @@ class RoundSynchroniser(Synchroniser):
             self._pacer.restart(now)
 
     def told(self, src: AgentId, words: int) -> None:
-        """Handle the news that neighbour ``src`` has sent ``words`` messages. If its message for this round
-        was sent but has not arrived, schedule a retransmission request.
+        """Detect a lost message from a neighbour's report of how many messages it has sent (``words``). If
+        its message for this round was sent but has not arrived, schedule a retransmission request.
         """
         if words > self.agent.round and src not in self._now:
             self._overdue.add(src)

@@ -47,8 +47,8 @@ class Status:
 
     @property
     def rules(self) -> str:
-        """The hash of the rules that all agents share, extracted from the ``digest`` field by removing the
-        launch id.
+        """The hash of the settings that all agents must share, such as the mechanism. It is the first part of
+        the ``digest`` field; the rest identifies the launch.
         """
         return self.digest.partition("~")[0]
 
@@ -91,7 +91,8 @@ def _read(payload: bytes) -> Status:
     # Version 0.1.0 sends no message count (`words`), so default it to 0.
     match {"words": 0, **said} if type(said) is dict else said:
         case {
-            # Match the type first, because comparing a literal with an array raises.
+            # Check that the state is a string first. A malformed status could hold a NumPy array here, and
+            # matching that against a string raises an error.
             "state": str("join" | "up" | "done" | "gone" | "down" | "quit") as state,
             "incarnation": incarnation,
             "epoch": epoch,

@@ -32,16 +32,16 @@ LIMIT = 1 << 20
 # The maximum number of rows (each holds one round's measurements) per published batch. With 64 values per
 # row, a batch then takes a quarter of the message size limit.
 ROWS = 512
-# The number of measured values per round for which ROWS and LIMIT are sized. With k times as many values,
-# ROWS is divided by k so that a batch fits in a message, and LIMIT is multiplied by k so that the buffer
-# holds as many rounds.
+# The batch size (ROWS) and the buffer size (LIMIT) assume this many measured values per round. With k times
+# as many values, a batch holds ROWS / k rounds, so that it still fits in a message. The buffer grows k-fold,
+# so that it still holds as many rounds.
 _COLUMNS = 64
 # The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
 # writes and acknowledges once per second.
 AGAIN = (5.0, 40.0)
 
-# Identifies one sequence of measurement rows: the computation's epoch number, and the agent's incarnation
-# (restart) number when it produced the first row.
+# An agent records one series of measurements per attempt at the computation. A series is identified by the
+# attempt's number (epoch) and by the agent's restart number (incarnation) at its first measurement.
 Stream = tuple[int, int]
 
 
@@ -83,7 +83,9 @@ class Telemetry:
         self._incarnation, self._every = incarnation, every
         self._kept: list[_Batch] = []  # a list, because even an empty deque takes 600 bytes
         self._bytes = 0
-        self._width = 1  # the largest number of values measured in one round so far, in multiples of _COLUMNS
+        # The factor by which batches shrink and the buffer grows when rounds have many measured values. It is
+        # the most values seen in one round, in multiples of _COLUMNS.
+        self._width = 1
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
         self._open()
@@ -106,11 +108,11 @@ class Telemetry:
             return
         self.latest.update(record)
         columns = tuple(record)
-        # Some protocols measure only every second round. Count the rounds since the last measurement, so that
-        # this one is recorded if any of those rounds was due.
+        # Only every n-th round is recorded, but a protocol that measures every second round could miss all of
+        # those. So record this measurement if any round since the previous one was due.
         since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
-        # Always record a measurement whose value names differ from the previous one's, because constants are
-        # measured only once.
+        # Always record a round that measures different quantities than the previous one. Constants are
+        # measured only once, and would otherwise be lost.
         if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
         if columns != self._columns or len(self._rows) >= ROWS // self._width:
@@ -154,7 +156,8 @@ class Telemetry:
             if not batch.sent:
                 batch.sent = True
                 head = (VERSION, self._incarnation, *batch.stream, floor, batch.first, batch.last)
-                # 0x9b starts a MessagePack array of 11 values: 7 from the head and 4 from the body.
+                # Join the batch's header (7 values) and its already encoded body (4 values) into one
+                # MessagePack array. The byte 0x9b starts an array of 11 values.
                 payloads.append(b"\x9b" + codec.pack(head)[1:] + batch.body[1:])
         if payloads:
             self._again_at = now + self._pause
@@ -167,8 +170,8 @@ class Telemetry:
         self._again_at = math.inf
 
     def recorded(self, stream: Stream, rows: int) -> None:
-        """Drop the buffered batches that the recorder has acknowledged. It has written the first ``rows``
-        measurement rows of the sequence ``stream``.
+        """Drop the buffered measurements that the recorder has acknowledged. The acknowledgement covers the
+        first ``rows`` measurements of the series ``stream``.
         """
         if stream == self._stream:
             self._recorded = max(self._recorded, rows)

@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
 # Relative jitter of the tick period, which desynchronises agents that started together.
 JITTER = 0.2
-# The minimum interval, in ticks, at which a finished agent resends its last message to a running neighbour.
+# A finished agent resends its last message to neighbours that are still running. It waits at least this
+# fraction of its step interval between two resends.
 ANSWER_EVERY = 0.5
 
 
@@ -123,14 +124,15 @@ class TickSynchroniser(Synchroniser):
             if message.incarnation > known.incarnation:
                 if message.since < known.round:
                     # The neighbour restarted from an outdated state and would contradict its earlier
-                    # messages.
+                    # messages, so start the computation over.
                     return agent.open_epoch() if agent.may_restart(src) else None
             elif message.round <= known.round:
                 return agent.reject("duplicate" if message.round == known.round else "overtaken")
         if not self._readable(message):
-            # Count the rejection towards a stall only if the protocol uses ``in_rounds``, and so is known to
-            # need every neighbour's messages. Do not count it after a restart: an agent whose state was only
-            # partly saved rejects valid messages until the computation starts over.
+            # Repeated invalid messages stall an agent that needs every neighbour's message. Only protocols
+            # that use ``in_rounds`` are known to need them all, so count rejections only for those. Do not
+            # count them after a restart: an agent with partly saved state rejects valid messages until the
+            # computation starts over.
             if agent.playing and not agent.incarnation and "rounds(" in agent.conversation.kind:
                 agent.conversation.rejections.count_blocking(src, agent.clock())
             return agent.reject("body")

@@ -36,7 +36,9 @@ class Gate(asyncio.Semaphore):
     patience = PATIENCE[0]
 
     def took(self, seconds: float) -> None:
-        """Set the timeout to twice the duration of the last attempt, within the ``PATIENCE`` bounds."""
+        """Adapt the connection timeout to the broker's speed. It becomes twice the duration of the last
+        attempt, clamped to the range ``PATIENCE``.
+        """
         self.patience = min(max(PATIENCE[0], 2.0 * seconds), PATIENCE[1])
 
 

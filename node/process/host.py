@@ -39,11 +39,12 @@ from vicinal.node.protocol.part import AgentConfig
 # progress. The interval is no longer than the initial retransmission timeout. It does not slow the rounds,
 # which advance when messages arrive.
 BEAT = 0.05
-# If the timer loop wakes up late on a busy machine, its next sleep is extended by LATE times the delay, but
-# by at most LATEST seconds.
+# The timer loop slows down on a busy machine. If it wakes up d seconds late, it adds min(LATE * d, LATEST)
+# seconds to its next sleep.
 LATE, LATEST = 20.0, 0.2
-# While messages are being lost, the timer loop sleeps at least RESOLUTION seconds, and at least
-# CROWDED_RESOLUTION seconds per agent. Both are well below the timeouts in ``vicinal.node.driver.pacing``.
+# The timer loop wakes up more often while messages are being lost. Its shortest sleep is max(RESOLUTION,
+# CROWDED_RESOLUTION * number of agents) seconds. That is well below the retransmission timeouts in
+# ``vicinal.node.driver.pacing``.
 RESOLUTION, CROWDED_RESOLUTION = 0.001, 2.5e-5
 # The maximum number of concurrent connection attempts per process.
 AT_ONCE = 16
@@ -102,7 +103,8 @@ class Host:
         extend_path(start.get("import_path", ()))
         self._gate = Gate(AT_ONCE)
         self._connections: list[tuple[Connection, Dispatcher, list[HostedDriver]]] = []
-        # Maps each agent to the number (epoch) of the last computation whose result was sent to the runner.
+        # Prevents sending a result to the runner twice. Maps each agent to the last attempt at the
+        # computation (epoch) for which its result was sent.
         self._reported: dict[str, int] = {}
         self._leaving = asyncio.Event()
         self._stirred = asyncio.Event()  # set if a message arrived since the last timer pass
@@ -150,7 +152,8 @@ class Host:
             protocol = _protocol(self._start["protocol"])
             players = [SingleAgent(self._driver(part, protocol, connection)) for part in parts]
         self.outlets.update((i, (player, connection)) for player in players for i in player.agents)
-        # An MQTT connection has only one last will, so set it only if a single driver uses the connection.
+        # An MQTT connection has only one last will, which can announce the failure of only one network node.
+        # Set none if several nodes share the connection.
         if len(players) == 1:
             driver = players[0].driver
             connection.will = Will(topics.status(run, driver.id), driver.announcer.will())
@@ -220,8 +223,8 @@ class Host:
             for connection, _, players in self._connections:
                 for player in players:
                     if player.driver.state is JOINING or not self.recorded:
-                        # An agent that is still starting has no telemetry, and this process may be a
-                        # duplicate of the real one.
+                        # Publish no final telemetry for an agent that is still starting. It has measured
+                        # nothing, and another process may already be running the same agent.
                         continue
                     _publish(player, connection, time.monotonic(), last=True)
                 await connection.close()
@@ -247,8 +250,8 @@ class Host:
             self._leaving.set()
 
     def _report(self, player: HostedDriver) -> None:
-        """Send the results of a driver's agents to the runner if they have finished. They are sent once, and
-        again only if the computation has restarted.
+        """Send the results of finished agents to the runner. Each result is sent once per attempt at the
+        computation.
         """
         driver = player.driver
         there = driver.state in (LINGERING, GONE) and not driver.quitted
@@ -275,7 +278,7 @@ class Host:
         self._stirred.set()
 
     def take_receipts(self, message: dict[str, Any]) -> None:
-        """Update the agents' measurement buffers after a notice about the recorder, which saves the
+        """Handle an acknowledgement or a change of state from the recorder, the client that saves the agents'
         measurements.
 
         Measurements that the recorder has written are dropped. The rest are resent if the recorder has
@@ -337,7 +340,8 @@ class Host:
                 self._report(player)
             stirred = free > 0 or self._stirred.is_set()
             self._stirred.clear()
-            # Without incoming messages, the progress report changes only if a neighbour is suspected.
+            # Report progress only if it may have changed, because a message arrived or a neighbour seems to
+            # have failed.
             news = news or stirred or any(driver.neighbours.liveness.uneasy for driver in drivers)
             if news and now >= next_progress:
                 next_progress = now + PROGRESS_EVERY + late

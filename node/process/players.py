@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 
 class HostedDriver(Interface):
-    """The interface to a driver, which runs a protocol over the network, and to the one or more agents that
-    it serves.
+    """The interface through which a process manages either a single agent or a group of agents. In both
+    cases, one driver object sends and receives all their messages.
 
     Attributes:
         driver: the driver that sends and receives for these agents.
@@ -45,8 +45,8 @@ class HostedDriver(Interface):
         """The telemetry buffer of each recorded agent."""
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """Translate links between agents into links between the drivers that send and receive for those
-        agents.
+        """Translate links between agents into links between network nodes. A node is a single agent, or a
+        group of agents that communicate as one.
         """
         ...
 
@@ -141,8 +141,8 @@ class HostGroup:
         return tuple(self._members)
 
     def protocol(self, own: AgentConfig, resume: Any) -> Protocol:
-        """Create the protocol that steps this process's agents and exchanges their messages with the
-        neighbouring processes listed in ``own``.
+        """Create one protocol that runs all agents of this process and exchanges their messages with other
+        processes. The configuration ``own`` lists the neighbouring processes.
         """
         observe = partial(self._observe, own.epoch)
         # The stopping rule needs an upper bound on the hops between any two processes. Use the number of

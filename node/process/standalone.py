@@ -194,8 +194,8 @@ class Standalone:
         return 0
 
     def _tell(self, message: dict[str, Any]) -> None:
-        """Receive a message that ``Host`` would normally send to the runner process. Queue an agent's result
-        for publishing, and ignore all other messages.
+        """Queue a finished agent's result for publishing on the broker. This callback receives the messages
+        that would normally go to the runner process, and ignores all but results.
         """
         if message["type"] != "result":
             return
@@ -293,7 +293,7 @@ def _touch(path: Path) -> None:
 
 
 def _count(path: Path) -> int:
-    """Increment the start counter in a file, and return its previous value."""
+    """Return how often this process was started before, and increment that count in the file ``path``."""
     try:
         before = int(path.read_text("ascii")) if path.exists() else 0
         path.write_text(str(before + 1), "ascii")

@@ -19,8 +19,8 @@ def add_resume(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
     """
 
     def from_start(config: AgentConfig, resume: Any = None) -> Protocol:
-        # `resume` is not needed: snapshots that pass through `yield from` are never saved, so a restarted
-        # agent recovers by replaying its message log.
+        # Ignore the snapshot `resume`. No snapshots are saved for a protocol that runs inside `yield from`,
+        # so a restarted agent recovers by replaying its message log instead.
         return (yield from protocol(config))
 
     try:

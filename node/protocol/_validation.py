@@ -61,7 +61,9 @@ def as_received(body: Any) -> Any:
 
 
 def _survives_encoding(items: tuple[Any, ...], depth: int) -> bool:
-    """Return True if the items certainly decode to themselves. This is faster than encoding them."""
+    """Return True if encoding and then decoding the items is certain to leave them unchanged. This check is
+    faster than the round trip itself.
+    """
     for item in items:
         kind = type(item)
         if kind is float:

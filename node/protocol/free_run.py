@@ -1,5 +1,5 @@
-"""Run a computation asynchronously. Its set-up and its stopping rule still need rounds, so their messages are
-attached to those of the computation.
+"""Run a computation asynchronously. The agents still need rounds to set it up and to agree when to stop, so
+they piggyback those rounds on the computation's messages.
 
 Two phases need rounds: the set-up (discovering agents and distances, agreeing on parameters) and the stopping
 rule. They form one unbroken sequence of rounds, because an agent that left the sequence early could leave its
@@ -35,8 +35,8 @@ class SetupDecision(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class StopDecision:
-    """The stopping rule's decision that all agents stop. ``round`` is the final round, counted from 0 over
-    the rounds of the set-up and the stopping rule.
+    """The decision that all agents stop. ``round`` is the stopping rule's final round, where round 0 is the
+    first round of the set-up.
     """
 
     round: int
@@ -112,8 +112,8 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
             said.body,
             kind=said.kind,
             accepts=said.accepts,
-            # Tell the main protocol in every round that the set-up is done, or that it must stop. An agent
-            # resumed from this round's snapshot then learns it too.
+            # Signal "set-up finished" or "stop" to the main protocol. Repeat the signal in every round, so
+            # that an agent restored from any round's snapshot also receives it.
             report=SetupDecision(found) if said.report is None else StopDecision(round_ - 1),
             snapshot=(round_, packed, said.snapshot),
         )
@@ -147,8 +147,8 @@ def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = 
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
-        # Validate the messages here, since those that arrived while this agent was waiting for the set-up
-        # were not checked.
+        # Drop invalid messages. Those that arrived before this agent finished its set-up have not been
+        # validated yet.
         bodies = {
             j: body
             for j, body in heard.said.items()

@@ -21,15 +21,15 @@ Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
 
 
 def newest(old: Any, new: Any) -> Any:
-    """Return the newer of two estimates that an agent produced within one round of the stopping rule. This is
-    the ``fold`` function for the ``windows`` rule.
+    """Return the newer of two estimates. An asynchronous agent may produce several estimates during one round
+    of the ``windows`` stopping rule, which uses only the latest.
     """
     return new
 
 
 def throughout(old: Any, new: Any) -> bool:
-    """Combine two convergence flags, so that an agent counts as converged only if it was so throughout a
-    round. This is the ``fold`` function for the ``counters`` stopping rule.
+    """Return whether both convergence flags are set. An asynchronous agent may take several steps during one
+    round of the ``counters`` stopping rule, and must have converged in all of them.
     """
     return bool(old) and bool(new)
 
@@ -96,8 +96,8 @@ def in_rounds(
                 unheard = [j for j in unheard if j not in heard.gone]
             if heard.report is not None:
                 report = heard.report if report is None else fold(report, heard.report)
-            # Validate the messages again. If one arrived while its sender was a round ahead, its body for the
-            # current round has not been checked yet.
+            # Validate the stored messages again. A neighbour that was a round ahead sent this round's content
+            # early, when this agent could not check it yet.
             readable = _accepts(round_, say.accepts)
             bodies = {j: body for j, body in heard.said.items() if body[0] >= round_ and readable(body, j)}
             if not all(j in bodies for j in peers):

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 __all__ = ["CHECKED", "Heard", "LockstepResult", "Misaligned", "Protocol", "Say", "play", "run"]
 
-# To check that messages could be sent over a network, the first message of each kind is encoded for this many
-# agents. A sample is enough because all agents send the same format.
+# The simulation checks that messages could be encoded for a real network. It checks the first message of each
+# kind, for only this many agents, since all agents use the same format.
 CHECKED = 100
 
 

@@ -87,8 +87,9 @@ def party(
     there = {*own.hears, *own.heard_by}
     gone = frozenset(j for j, host in homes.items() if host not in there)
     present = {i: _without(part, gone, own.epoch) for i, part in members.items()}
-    # If neighbouring processes are missing, the graph may be disconnected, and its components may finish in
-    # different rounds. In that case, step each locally connected set of agents separately.
+    # Agents that are stepped together must finish in the same round. If a neighbouring process is missing,
+    # the graph may split into parts that finish at different times. In that case, step each connected
+    # component of the local agents separately.
     groups = list(_connected(present)) if gone else [present]
     ended = HostGroupResult()
     playing = [_Group(group, make(group), observe, ended) for group in groups]
@@ -210,8 +211,8 @@ def _accepts(
     body: Any,
     host: AgentId,
 ) -> bool:
-    """Validate the combined broadcasts from another process. They must include one valid message from each of
-    its agents that a local agent listens to.
+    """Validate the bundle of agent broadcasts that another process has sent. Each local agent must find a
+    valid message from each of its in-neighbours in that process.
     """
     # This runs in every round, so it avoids ``match`` class patterns, which are slow.
     if type(body) is not tuple or len(body) != 2 or type(body[0]) is not tuple:

@@ -141,8 +141,9 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
                 snapshot=(mine.snapshot, yours.snapshot, report) if both else None,
                 survives=mine.survives and yours.survives,
             )
-            # Split the received (main, side) message pairs with one pass per protocol. This is faster than a
-            # generic split and keeps senders sorted.
+            # Each received message is a pair with one part for each of the two protocols. Extract each
+            # protocol's parts in a separate pass, which is faster than a generic split and keeps senders
+            # sorted.
             told = heard.told
             half = Heard(
                 {j: body[1] for j, body in heard.said.items()},

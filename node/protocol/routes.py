@@ -66,8 +66,8 @@ class Routes:
         )
 
     def exponents(self) -> Vector:
-        """Return max(1, hops - 1) for the route to each other agent, in the order of ``agents``. The
-        mechanisms that allocate goods use these numbers as exponents.
+        """Return the exponents by which the allocation mechanisms account for the distance to each other
+        agent. Each is max(1, hops - 1), in the order of ``agents``.
 
         They are the exponents e(i, r) of the mechanism's parameter xi.
 

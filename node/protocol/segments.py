@@ -44,12 +44,12 @@ class Segments:
         return list(map(slice, [0, *ends], ends))
 
     def where(self, kept: Flags) -> Segments:
-        """Return the same lists restricted to the items selected by ``kept``."""
+        """Filter every list of this ragged array, keeping the items whose flag in ``kept`` is true."""
         return Segments(self.owner[kept], self.count)
 
     def only(self, kept: Flags) -> tuple[Segments, Flags]:
-        """Keep only the lists for which ``kept`` is true. Return them renumbered from 0, with a mask that
-        marks their items in the original item array.
+        """Select whole lists of this ragged array, using one flag per list in ``kept``. Return the selected
+        lists, renumbered from 0, and a mask that picks their items from the flat array.
         """
         items = kept[self.owner]
         return Segments((np.cumsum(kept) - 1)[self.owner[items]], int(kept.sum())), items
@@ -59,15 +59,21 @@ class Segments:
         return np.fromiter(map(by, map(values.tolist().__getitem__, self.slices)), np.float64, self.count)
 
     def added(self, values: Vector, start: Vector) -> Vector:
-        """Add each list's items to its entry of ``start``, in order."""
+        """Return the sum of each list of the ragged array ``values``. The sum of list k begins at
+        ``start[k]`` and adds the items from left to right.
+        """
         return self._folded(np.add, values, start)
 
     def min(self, values: Vector, start: Vector | float = math.inf) -> Vector:
-        """Return the minimum of ``start`` and the items, for each list."""
+        """Return the minimum of each list of the ragged array ``values``, with ``start`` as the initial
+        value.
+        """
         return self._folded(np.minimum, values, start)
 
     def max(self, values: Vector, start: Vector | float = -math.inf) -> Vector:
-        """Return the maximum of ``start`` and the items, for each list."""
+        """Return the maximum of each list of the ragged array ``values``, with ``start`` as the initial
+        value.
+        """
         return self._folded(np.maximum, values, start)
 
     def any(self, flags: Flags) -> Flags:

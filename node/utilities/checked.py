@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities.inversion import Gradient
 
-# The step at which the curvature around a point x is measured, relative to max(1, |x|). It is small enough to
-# be local, and large enough to measure the curvature to about 4e-9 (1 + |gradient|).
+# The finite-difference step for measuring a utility's curvature at an allocation x, relative to max(1, |x|).
+# It is small enough to be local, yet large enough to keep the error to about 4e-9 * (1 + |gradient|).
 NEAR = 2.0**-13
 
 
@@ -67,9 +67,9 @@ class GradientChecker:
             return g
         values, vectors = np.linalg.eigh(-differences(self.gradient, x, g, NEAR))
         lowest, highest = float(self._curvature[0].min()), float(self._curvature[1].max())
-        # Use the estimated Hessian only to choose directions (its eigenvectors) in which to test the
-        # curvature. Its eigenvalues cannot prove a violation, because each finite difference averages over a
-        # different segment.
+        # An eigenvalue of the estimated Hessian outside the declared bounds does not prove a violation,
+        # because the Hessian mixes finite differences over different segments. Confirm it by measuring the
+        # curvature along its eigenvector.
         for value, direction in ((values[0], vectors[:, 0]), (values[-1], vectors[:, -1])):
             if not lowest <= value <= highest:
                 self._last = x, g

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The step in x for checking that a utility's values agree with its gradient. A small step exposes a wrong
-# gradient.
+# A user's gradient is checked against the change in utility between two allocations that are this far apart.
+# The distance is small so that a wrong gradient stands out.
 _PROBE = 2.0**-6
 
 
@@ -54,8 +54,9 @@ class UserUtility(Protocol):
         ...
 
 
-# If prices and marginal values lie between these two magnitudes, demand is solved to a relative instead of an
-# absolute accuracy. Below the smaller one, their squares would underflow.
+# An absolute tolerance is too coarse for computing demand at small prices. The solver therefore uses a
+# relative one if prices and marginal utilities lie between these two magnitudes. Below the smaller one, their
+# squares would underflow.
 _NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
 
 
@@ -151,7 +152,8 @@ class Custom:
             bounds = float(lowest[0]), float(highest[0])
             x = invert(watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian)
         g = watch.around(x)
-        # Recheck the final point. This catches a utility that wrongly claims to be separable.
+        # Check that the computed demand satisfies the first-order condition. This catches a utility that
+        # wrongly claims to be a sum over single goods.
         residual = g - ridge * x - price
         rounding = ROUNDING * (np.abs(g) + np.abs(price) + (highest + ridge) * np.abs(x).sum())
         allowed = np.maximum(accuracy, rounding)

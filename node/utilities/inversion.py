@@ -29,20 +29,22 @@ if TYPE_CHECKING:
 
 TOLERANCE = 1e-12
 EPS = float(np.finfo(np.float64).eps)
-# The rounding error of a carefully computed gradient, relative to its largest term. It allows half an ulp for
-# each of a few operations in the gradient and the residual.
+# The rounding error to tolerate in a utility's gradient, relative to its largest term. It covers a few
+# floating-point operations in the gradient and the solver's residual, at half a unit in the last place each.
 ROUNDING = 16 * EPS
 # The maximum number of solver iterations. At least every third iteration is a bisection, and 60 bisections
 # suffice if the curvature bounds differ by a factor of 10^6.
 LIMIT = 200
-# The finite-difference step, relative to max(1, |x|). It is sqrt(eps), which balances rounding and
-# truncation. It solved all of 3,600 random cases with condition numbers below 10^6; a step 16 times as long
-# failed on four.
+# The finite-difference step at an allocation x, relative to max(1, |x|). It is the square root of the machine
+# epsilon, which balances rounding and truncation errors. With it, the solver succeeded on all 3,600 random
+# cases with condition numbers below 10^6. With a step 16 times as long, it failed on four.
 STEP = 2.0**-26
 
 
 def goal(price: Vector) -> Vector:
-    """Return, for each good, the residual allowed when solving for the demand at this price."""
+    """Return the tolerance for computing demand at this price: the allowed error in each good's first-order
+    condition.
+    """
     return TOLERANCE * (1.0 + np.abs(price))
 
 
@@ -80,7 +82,8 @@ def invert_separable(
     g = gradient(x)
     r = g - ridge * x - price
     visited = [(x, g, r)]
-    # The far end of the search bracket, widened so that it lies beyond the root even after rounding.
+    # The lower curvature bound limits how far the solution can be from the starting point. Search slightly
+    # beyond that distance, to allow for rounding.
     far = x + r / low * (1.0 + STEP)
     below, above = np.minimum(x, far), np.maximum(x, far)
     slope, earlier = np.sqrt(low * high), r
@@ -108,8 +111,8 @@ def invert_separable(
         x, r = new, r_new
         visited.append((x, g, r))
         below, above = np.where(r > 0, x, below), np.where(r < 0, x, above)
-    # The target accuracy was not reached. For each good, take the visited point with the smallest residual,
-    # and accept it if rounding explains that residual.
+    # The solver did not reach its tolerance. For each good, take the best quantity tried, and accept it if
+    # its residual is small enough to be a rounding error.
     points, gradients, residuals = (np.array(rows) for rows in zip(*visited, strict=True))
     chosen = np.argmin(np.abs(residuals), axis=0), np.arange(price.size)
     x, g = points[chosen], gradients[chosen]
@@ -197,8 +200,8 @@ def invert(
             best, least, enough, without_progress = x, np.abs(r), allowed, 0
         else:
             without_progress += 1
-        # Stop only if progress has ceased at the level of rounding. Far from the solution, a good step may
-        # increase the largest residual.
+        # Stop after three steps without improvement, but only if the residual is already as small as rounding
+        # errors. Far from the solution, even a good step may increase the largest residual.
         if without_progress >= 3 and (least <= np.maximum(accuracy, enough)).all():
             break
     return _granted(price, best, least, np.maximum(accuracy, enough))

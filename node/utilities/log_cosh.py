@@ -71,8 +71,8 @@ class LogCosh:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The tight bounds (low, high) on the utility's negated second derivative, which approaches ``low``
-        at allocations far from ``centre``.
+        """The tight bounds (low, high) on the utility's curvature, which is its negated second derivative.
+        The curvature peaks at the allocation ``centre`` and approaches ``low`` far from it.
         """
         return self.low, self.high
 
@@ -153,6 +153,7 @@ def _solve(
             break
         u += rise
     x = centre + width * math.copysign(u, beta)
-    # A final Newton step in x recovers the digits lost to cancellation when |centre| is much larger than |x|.
+    # The demand x was computed as an offset from `centre`, which loses digits if |centre| is much larger than
+    # |x|. One more Newton step recovers them.
     t = math.tanh((x - centre) / width)
     return x + (sigma - price - slope * x - gap * width * t) / (slope + gap * (1.0 - t * t))

@@ -86,8 +86,8 @@ class QuadraticForm:
     hessian: Matrix
     sigma: Vector
     _eigenvalues: Vector = field(init=False, repr=False, compare=False)
-    # Caches the matrix inverse that `demand` computed for the last penalty weight `ridge`, because a
-    # mechanism with fixed parameters always passes the same weight.
+    # A cache of the last matrix inverse that `demand` computed. The inverse changes only with the argument
+    # `ridge` (the weight of a quadratic penalty), which is constant in a mechanism with fixed parameters.
     _factor: list[tuple[bytes, Matrix, Matrix]] = field(
         init=False, repr=False, compare=False, default_factory=list
     )

@@ -17,15 +17,16 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 FIRST_GUESS = 0.5
-# How long to wait before testing an eigenvalue estimate against the observed convergence: until the estimate
-# predicts that the differences between agents have shrunk by the factor cosh(LEAST_DECAY).
+# An eigenvalue estimate is tested by comparing predicted and observed convergence. The test waits until the
+# differences between agents should have shrunk by the factor cosh(LEAST_DECAY).
 LEAST_DECAY = 3.0
 # An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
 ACCEPTED = 0.7
-# A limit on each update of the eigenvalue estimate: its distance from 1 shrinks by at most this factor.
+# Limits how fast the eigenvalue estimate approaches 1. One update divides (1 - estimate) by at most this
+# number.
 LARGEST_STEP = 16.0
-# A safety factor that moves each new eigenvalue estimate closer to 1, by multiplying its distance from 1. Too
-# high an estimate slows convergence less than too low a one.
+# Overestimating the eigenvalue slows convergence less than underestimating it. Each new estimate is therefore
+# moved towards 1, by multiplying (1 - estimate) by this factor.
 MARGIN = 0.8
 # The smallest difference between agents' values that is used to estimate the eigenvalue. Smaller differences
 # are ignored because they may be rounding errors.
@@ -42,7 +43,9 @@ class Chebyshev:
         self._before, self._omega, self._steps, self._first_spread = mass, 1.0, 0, 0.0
 
     def extrapolate(self, now: Vector, mixed: Vector) -> Vector:
-        """Return the next iterate, given the current one and its Metropolis average."""
+        """Take one Chebyshev step, and return the agent's next value. ``now`` is its current value, and
+        ``mixed`` is the result of one Metropolis averaging step with its neighbours.
+        """
         result = self._omega * (mixed - self._before) + self._before
         self._before, self._omega = now, next_omega(self._omega, self._rho**2, self._steps)
         self._steps += 1

@@ -27,8 +27,8 @@ ROUNDING = 1e-10
 
 
 def enclose(values: Vector | None) -> Vector | None:
-    """Return the range that contains only one agent's ``values``, ready to be merged with other agents'
-    ranges.
+    """Return an agent's starting point for finding the range of all agents' values. This is a range whose
+    minimum and maximum both equal its own ``values``.
 
     The range stacks ``values`` and ``-values``, so that one elementwise maximum gives both of its ends. It is
     None if the agent has no values, which keeps the agents from stopping.
@@ -60,7 +60,8 @@ def flood_range(config: AgentConfig, values: Vector, diameter: int) -> Generator
 
 
 class Scale:
-    """The map of each coordinate onto [-1/2, 1/2], which makes rounding independent of units and offsets.
+    """Rescales each coordinate of the agents' inputs to [-1/2, 1/2] before averaging. Rounding errors then do
+    not depend on the inputs' units or offsets.
 
     Attributes:
         mass: the agent's weighted values, followed by its weight relative to the largest.
@@ -77,8 +78,8 @@ class Scale:
         self.tolerance = stopping["tolerance"] / (1.0 if stopping.get("relative") else self._width)
 
     def estimate(self, mass: Vector) -> Vector | None:
-        """Return the agent's estimate of the mean in scaled units: its weighted values divided by its weight.
-        Return None while the agent holds no weight.
+        """Return the agent's estimate of the mean of the rescaled inputs. The estimate is the weighted sum
+        that the agent holds divided by the weight that it holds, or None if it holds no weight.
         """
         size = len(self._middle)
         return mass[:size] / mass[size] if mass[size] > 1e-280 else None
@@ -101,8 +102,8 @@ class SpreadTest:
         self._tolerance = scale.tolerance
         period = len(config.rules.get("graphs", ()))
         self._patience = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
-        # If the run cycles through a list of graphs, limit how long to wait for convergence. After an agent
-        # has left, those graphs may no longer connect all agents.
+        # Limit the wait for convergence if the topology cycles through a list of graphs. Once an agent has
+        # left, those graphs may no longer connect the others, so averaging might never converge.
         self._limit = self._patience * agents if period else math.inf
         self.state: tuple[int, float, int, bool, str | None]
         self.state = state or (0, sys.float_info.max, 0, False, None)

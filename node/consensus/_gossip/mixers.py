@@ -74,15 +74,16 @@ class PushSum(Mixer):
 
 
 class RunningSums(Mixer):
-    """Ratio consensus for asynchronous mode. For each neighbour, the agent keeps the running totals that it
-    has sent and received. The sent total is None until the first share is sent.
+    """Ratio consensus (push-sum) for asynchronous agents, which tolerates lost messages by sending running
+    totals. For each neighbour, an agent stores the total sent (None before the first send) and the total
+    received.
     """
 
     broadcasts = False
 
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
-        # Stop sharing when little weight is left. Otherwise an agent that receives nothing would give away
-        # weight until rounding dominates its estimate.
+        # Each step gives part of this agent's weight to its neighbours. Stop when little is left, or an agent
+        # that receives nothing would keep so little that rounding errors dominate its estimate.
         if self.mass[-1] > 1e-3 * self._input[-1]:
             self.mass = self.mass / (1 + len(targets))
             for j in targets:
