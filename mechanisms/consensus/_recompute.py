@@ -55,8 +55,8 @@ def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
         # block takes its own flood.
         return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)
     if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
-        # Count the rounds of one more flood. It finds the smallest node degree for trimmed averaging, and the
-        # range of the inputs for the other algorithms.
+        # The agents flood one more value, which takes as many rounds as the diameter. Trimmed averaging needs
+        # the smallest node degree. Other algorithms need the range of the inputs for a relative tolerance.
         rounds += diameter
     return rounds + 1 if rules["primitive"] == "metropolis" else rounds
 

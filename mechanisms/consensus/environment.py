@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
 # These consensus algorithms need edges in both directions and give wrong results on directed graphs.
 UNDIRECTED = ("metropolis", "flow", "tree", "set")
-# The maximum number of agents for which a diameter stated in the scenario is verified before the run. That
-# takes about a second. On larger graphs, the agents verify the diameter during the run.
+# A diameter stated in the scenario is verified before the run for up to this many agents, which takes about a
+# second. On larger graphs, the agents verify it during the run.
 MOST_MEASURED = 2000
 
 

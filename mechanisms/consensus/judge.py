@@ -178,7 +178,8 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
     if not close.any():
         return None
     first = int(rounds[np.argmax(close)])
-    # An estimate sent in one round is recorded under the previous round, which produced it.
+    # An estimate is recorded in the round that computes it, but sent in the next. Add 1 to get the round in
+    # which it was sent.
     before = max(part.rounds or 0 for part in run.finished_components) - int(found["primitive_rounds"])
     return first + 1 - before
 

@@ -33,8 +33,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
     units, (squares, (scales, agents)) = yield from agree_on_units(
         task, weights * weights, np.array([program.use_scale, 1.0])
     )
-    # If ``task.soft`` is set, the objective is the excess over the limits and not the cost. Scale it in units
-    # of load instead of money.
+    # With soft limits, the search minimises the overload instead of the cost. The objective is then measured
+    # in units of load instead of money.
     if task.soft:
         units = replace(
             units, money=largest(units.size) / agents, least_turnover=float(units.size.min()) / agents
@@ -58,8 +58,9 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             if task.may_rescale and state.used < OVERSIZED * largest(units.size):
                 return
             if task.suspicious and not feasible:
-                # Test for infeasibility: let every agent reduce its load as far as it can along the direction
-                # of the excess. If some excess remains, no combination of schedules satisfies the limits.
+                # Test whether the shared limits can be met at all. Every agent ignores its cost and relieves
+                # the violated limits as far as it can, weighting each by its violation. If a weighted
+                # violation remains, the problem is infeasible.
                 direction = excess / largest(np.abs(excess))
                 _, relief = yield from _sum_regrets(
                     program.scale_cost(0.0), state.z, task.coefficients @ direction
@@ -74,8 +75,10 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
 def _sum_regrets(
     program: Program, z: Array, price: Array
 ) -> Generator[Wave, Reply, tuple[float, float | None]]:
-    """Return how much this agent would save by switching from schedule ``z`` to its best response to
-    ``price``, and the sum of these savings over all agents. The sum is None if any agent's solver failed.
+    """Return this agent's regret and the total regret of all agents.
+
+    Regret is what an agent would save by switching from its schedule ``z`` to its best response to ``price``.
+    The total is None if any agent's solver failed.
     """
     best = respond(program, price)
     own = (
@@ -88,8 +91,10 @@ def _sum_regrets(
 
 
 def _weigh_history(sums: list[Array]) -> list[Array]:
-    """Compute the regularised weights of Anderson acceleration from the Gram matrix in ``sums``. Only the
-    root of the spanning tree calls this.
+    """Compute the weights with which Anderson acceleration combines past iterates.
+
+    They solve a regularised system with the Gram matrix in ``sums``. Only the root of the spanning tree calls
+    this.
     """
     load, totals, overlap, gram, (spread,) = sums
     ridge = 1e-8 * (spread + gram.trace()) + 1e-300
@@ -97,7 +102,11 @@ def _weigh_history(sums: list[Array]) -> list[Array]:
 
 
 class _Splitting:
-    """One agent's ADMM state. For each shared limit, ``squares`` sums all agents' squared coefficients."""
+    """One agent's ADMM state.
+
+    Each shared limit bounds a weighted sum of the agents' use. ``squares`` holds the sum of the squared
+    weights for each limit.
+    """
 
     def __init__(self, task: Task, units: Units, squares: Array, mean_use: float) -> None:
         self.task, self.units, self.squares = task, units, squares
@@ -115,12 +124,14 @@ class _Splitting:
         program, self.penalty = self.task.program, penalty
         square = program.P + penalty * self.member.sum() * program.U.T @ program.U
         self.minimise = prepare(program, square / self.units.money)
-        # The history for Anderson acceleration: each iteration's next ``state``, residual and next ``total``.
+        # Anderson acceleration extrapolates from these past iterations. Each entry holds the updated
+        # ``self.state``, the residual and the updated ``self.total``.
         self.history: list[Array] = []
 
     def _scaled_price(self) -> Array:
-        """Return the prices divided by the ADMM penalty. When the search minimises the excess over the
-        limits, prices are first clipped to [-1, 1].
+        """Return ADMM's scaled dual variables, which are the prices divided by the penalty parameter.
+
+        When the search minimises the excess over the limits, prices are first clipped to [-1, 1].
         """
         most = 1 / self.penalty if self.task.soft else np.inf
         return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))

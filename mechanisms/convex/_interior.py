@@ -60,8 +60,8 @@ class PrivateVariables(Variables):
         self.program = program
         self.free = np.zeros(len(program.q) + len(program.b))
         self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
-        # Only bounds on single variables are eliminated into the diagonal of the Newton matrix. Eliminating
-        # the other inequalities would lose half of the significant digits.
+        # Bounds on single variables are folded into the diagonal of the Newton matrix. All other inequalities
+        # keep their own rows, because eliminating them would lose half of the significant digits.
         self._bound = (program.G != 0).sum(1) <= 1
         self._general = ~self._bound
         self._bounds = program.G[self._bound]
@@ -106,8 +106,9 @@ class PrivateVariables(Variables):
 
 
 class SharedVariables(Variables):
-    """The interior-point variables of the shared limits. A row is one limit in one period, and ``free`` holds
-    the price of each row.
+    """The interior-point variables of the limits that the agents share.
+
+    Each limit has one constraint row per period, and ``free`` holds the price of each row.
 
     Every agent keeps a copy. The copies stay identical because no operation here uses BLAS. With a
     ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess.
@@ -132,8 +133,8 @@ class SharedVariables(Variables):
         return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
 
     def _fold(self, values: Array, sign: float = -1.0) -> Array:
-        """Combine the two entries that ``values`` has for each soft bound (one that may be exceeded) into
-        one.
+        """Reduce ``values`` to one entry per bound. A soft bound, which may be exceeded, starts with two
+        entries: one for its slack and one for its excess.
 
         The result is the first half (slacks) plus ``sign`` times the second half (excesses). With hard
         bounds, ``values`` is returned unchanged.

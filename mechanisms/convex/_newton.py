@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 _MAX_STEPS = 80
-# The relative duality gap that iterations aim for. It is also the tolerance when minimising the excess over
-# the limits.
+# The target for the relative duality gap. It also serves as the tolerance when an infeasible problem is
+# solved for the smallest violation of its limits.
 _FINE_GAP = 1e-9
-# Thresholds on the scaled prices, which grow without bound if the problem is infeasible. The search gives up
-# at _DIVERGED, or already at _SUSPICIOUS if ``task.suspicious`` is set.
+# Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
+# _DIVERGED. The flag ``task.suspicious`` selects the lower threshold _SUSPICIOUS.
 _SUSPICIOUS, _DIVERGED = 1e5, 1e15
 
 
@@ -180,8 +180,8 @@ class _InteriorPoint:
         length = 1 / max(1.0, inverse, rows.inverse_length(shared))
         linear, square = terms + rows.product_terms(shared)
         ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
-        # Bound the centring target from below only once the iterate is feasible. An earlier bound would stall
-        # problems whose feasible set has no interior.
+        # Keep the target for the complementarity gap above a minimum, but only once the iterate is feasible.
+        # Doing so earlier would stall problems whose feasible set has no interior.
         floor = 0.1 * min(self.tolerance, _FINE_GAP) * self.turnover * self.feasible
         centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
 

@@ -16,8 +16,8 @@ from vicinal.node.consensus._waves import Reply, Wave
 FEASIBLE = 1e-9
 # If the actual loads are below this fraction of their estimated magnitude, the problem is rescaled.
 OVERSIZED = 1e-2
-# A lower bound on the turnover (costs plus payments), as a fraction of the smallest cost scale of any agent.
-# Tolerances are relative to the turnover, so this bound keeps them above zero.
+# Tolerances are relative to the turnover (costs plus payments), which may be 0. To keep them positive, the
+# turnover counts as at least this fraction of the smallest cost scale of any agent.
 LEAST_TURNOVER = 1e-3
 
 
@@ -179,7 +179,8 @@ def agree_on_units(task: Task, *extra: Array) -> Generator[Wave, Reply, tuple[Un
 
 
 def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
-    """Return upper bounds on the scale factors of an agent's variables, for rescaling its program.
+    """Return upper bounds on the units of an agent's variables. They are used to rescale a program whose
+    actual loads are far smaller than estimated.
 
     The bounds shrink the magnitude of the agent's use to ``used``, the actual total load.
     """
@@ -203,8 +204,10 @@ def clear(rule: Rule, task: Task) -> Search:
 
 
 def _search(rule: Rule, task: Task) -> Search:
-    """Run the price search ``rule``, and repeat it in smaller units if the loads are far below their assumed
-    scale. That happens when a scenario uses a bound such as 1e9 to mean "no bound".
+    """Run the price search algorithm ``rule``. If the loads turn out far smaller than estimated, rescale the
+    problem and search again.
+
+    That happens when a scenario uses a bound such as 1e9 to mean "no bound".
     """
     cap, steps = series(np.inf, len(task.program.q)), 0
     for remaining in (2, 1, 0):

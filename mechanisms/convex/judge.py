@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
-# The threshold for reporting a limit as a cause of infeasibility. It applies to the limit's Lagrange
-# multiplier in each period, which is at most 1.
+# A shared limit is reported as a cause of infeasibility in the periods where its Lagrange multiplier exceeds
+# this value. The multipliers are at most 1.
 _IN_CONFLICT = 1e-4
 _BALANCED = 1e-10
 

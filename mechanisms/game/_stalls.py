@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Factory, Protocol
 
-# This factor sets the round limit: agents give up once exact arithmetic would have shrunk the initial error
-# by it. It is eight orders of magnitude below double precision, so any remaining error is due to rounding.
+# Agents give up after enough rounds to shrink the initial error by this factor in exact arithmetic. The
+# factor is eight orders of magnitude below double precision, so any error left by then is due to rounding.
 _REDUCTION = 1e-24
 _FEWEST_ROUNDS = 1000
 _REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
@@ -31,8 +31,9 @@ def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> 
     """
     if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
         return None
-    # Add ten rounds per hop of the diameter, for the stopping rule and for a difference between norms. On a
-    # tree, the norm in which a round halves the error can differ from the residual's norm by 2^diameter.
+    # Allow ten extra rounds per hop of the network's diameter, for two reasons. The agents need time to agree
+    # to stop. Also, on a tree, the residual can be 2^diameter times the error in the proof's norm, and a
+    # round may only halve it.
     gap = 1.0 - max(bound, 0.5)
     rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
     match rules["learning"]:

@@ -1,5 +1,5 @@
-"""Supervision of an agent's repeated play: detect stalls, and add the results of the set-up phase to the
-snapshots from which the agent recovers after a crash.
+"""Supervision of an agent's repeated play. It detects stalls, and adds the results of the set-up phase to the
+agent's crash-recovery snapshots.
 """
 
 from __future__ import annotations
@@ -75,8 +75,8 @@ def supervise(
             if peak > PROGRESS * previous:
                 break
             peak, previous = 0.0, peak
-    # Play has stalled, so run one last round to get a result. This round is never saved for crash recovery,
-    # because the stopping rule is replaced by an empty protocol that takes no snapshots.
+    # Play has stalled, so run one last round to get a result. A dummy protocol replaces the stopping rule in
+    # this round. It takes no snapshots, so the round is never saved for crash recovery.
     played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
     return replace(played, satisfied=False, stalled=reason)

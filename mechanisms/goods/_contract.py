@@ -1,5 +1,5 @@
-"""The interface of a contract (allocation and tax rule) for goods, as the price search and the deviating
-strategies use it.
+"""The interface through which the price search and deviating strategies use an agent's contract, that is, its
+allocation and tax rule.
 """
 
 from __future__ import annotations

@@ -24,11 +24,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-# The ratio of the utilities' largest to smallest curvature above which best-response play counts as too slow.
-# It applies when messages relay every agent's demand, because all agents and goods then share one step size.
+# Best-response play counts as too slow if the utilities' curvatures differ by more than this factor. The
+# limit applies to mechanisms that relay each agent's demand separately, because they use one step size for
+# all agents and goods.
 MAX_SPREAD = 1000.0
-# An optimal amount or price below this fraction of the problem's typical value counts as negligible. Errors
-# are then measured against a reference derived from the typical value, to avoid dividing by almost 0.
+# Relative errors must not be computed by dividing by almost 0. If an optimal amount or price is below this
+# fraction of its typical value, the divisor is derived from the typical value instead.
 NEGLIGIBLE = 1e-4
 # This number replaces infinity for a share without a lower bound, because messages hold only finite numbers.
 _UNLIMITED = 1e300
@@ -52,8 +53,9 @@ class Scales:
 
     @property
     def penalty(self) -> Vector:
-        """The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of each
-        good.
+        """The coefficient of the penalty that an agent pays for relaying demands inaccurately.
+
+        The penalty is part of the tax. The coefficient is in money per squared unit of each good.
         """
         return self.price / self.amount
 
@@ -68,8 +70,8 @@ class Scales:
         return float((self.least_price * self.amount).sum())
 
     def complete(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the public rules with a default for ``stopping.scale``: the largest typical share of any
-        good.
+        """Return the public rules with a default for ``stopping.scale``, the quantity to which allocation
+        errors are compared. The default is the largest typical share of any good.
 
         Rules that already have a scale, or that have no ``solver`` key, are returned unchanged.
         """
@@ -86,8 +88,10 @@ def bounds_of(utility: Utility) -> tuple[Vector, Vector]:
 
 
 def contribute(utility: Utility) -> Numbers:
-    """Summarise one agent's slopes, curvatures and bounds as non-negative numbers. ``derive`` computes the
-    problem's scales from the maxima of these numbers over all agents.
+    """Return one agent's input to the estimate of the problem's typical share and price.
+
+    The input describes the slopes, curvatures and bounds of its utility as non-negative numbers. ``derive``
+    computes the estimate from the maxima of these numbers over all agents.
     """
     low, high = bounds_of(utility)
     smallest = np.clip(0.0, low, high)
@@ -113,8 +117,8 @@ def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     flattest = 1.0 / np.where(response > 0.0, response, np.inf)
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
-    # A capacity that need not be used up may far exceed demand, so limit the typical share to what the agents
-    # want or are allowed to take.
+    # If the capacity is only an upper limit, it may far exceed demand, and an equal split would overestimate
+    # an agent's typical share. Cap the estimate at what agents want or may take.
     if rules.get("at_most"):
         satiation = slope * response * (not linear)
         share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
@@ -157,8 +161,8 @@ def search_reason(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) 
 
 
 def with_maxima(main: Protocol, values: Numbers) -> Generator[Say, Heard, tuple[Any, Numbers]]:
-    """Run the protocol ``main`` while flooding ``values`` in the same messages. Return the protocol's result
-    and the network-wide maxima of the values.
+    """Compute the network-wide maxima of ``values`` by piggybacking them on the messages of the protocol
+    ``main``. Return that protocol's result and the maxima.
 
     ``main`` must last as many rounds as the graph's diameter, so that the values reach every agent.
     """

@@ -14,14 +14,17 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# The largest curvature bound eta for which the fixed constants of the thesis are used by default. They assume
-# curvatures near 1 in the scenario's units, which a wider range (1/eta, eta) does not indicate.
+# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The thesis' fixed
+# constants assume curvatures near 1 in the scenario's units, so they are the default only if eta is at most
+# this value.
 INFORMATIVE_ETA = 1000.0
 
 
 def solver_of(spec: Scenario) -> str | None:
-    """Return the scenario's solver: "auto", "best-response" or "price-search". None means best response with
-    the fixed constants of the thesis, instead of scales derived from the problem.
+    """Return the scenario's solver: "auto", "best-response", "price-search" or None.
+
+    None also selects best response. The agents then use the fixed constants of the thesis, and do not derive
+    scales from the problem.
     """
     mechanism, environment = spec.mechanism, spec.environment
     if not hasattr(mechanism, "solver"):  # A user-defined mechanism for goods may have no solver setting.
@@ -52,8 +55,8 @@ def may_search(spec: Scenario) -> bool:
 
 
 def require_search(spec: Scenario, key: str, got: str) -> None:
-    """Reject the setting ``key``, which needs the price search, if the scenario does not allow that search.
-    The exception is ``Invalid``.
+    """Raise ``Invalid`` if the scenario does not allow the price search. ``key`` names the setting that needs
+    it.
     """
     if not may_search(spec):
         setting = _best_response_setting(spec) or 'mechanism.solver = "auto"'
@@ -105,8 +108,8 @@ def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], ag
 
 
 def _best_response_setting(spec: Scenario) -> str | None:
-    """Find a setting that rules out the price search, and return its correction as the text ``key = value``.
-    Return None if there is no such setting.
+    """Suggest a change to a setting that prevents the price search, as the text ``key = value``. Return None
+    if no setting prevents it.
     """
     for key, value, default in (
         ("learning.dynamics", spec.learning.dynamics, "cournot"),

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# The contraction factor assumed for the stopping threshold when no bound below 1 is proved.
+# The stopping threshold depends on the factor by which the error shrinks per round. This factor is assumed
+# when convergence is not proved.
 SUPPOSED = 0.99
 # A placeholder for runs of the price search, which needs no contraction bound and chooses its own parameters.
 _NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)
@@ -133,8 +134,8 @@ def allocate(
         table.pack(),
         inner,
     )
-    # Forward the messages by hand instead of with `yield from`. A crash-recovery snapshot is valid only if
-    # the outermost generator yields it and it includes that generator's state.
+    # Drive the inner generator with an explicit loop instead of `yield from`. A crash-recovery snapshot is
+    # valid only if it comes from the outermost generator and includes that generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -192,8 +193,8 @@ def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame
     # This factor converts an error in the messages into a bound on the allocation error.
     amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
     factor = certificate.bound if certificate.guaranteed else SUPPOSED
-    # Tighten the convergence threshold by sqrt(number of goods) if errors are Euclidean lengths over all
-    # goods (the block norm), because the convergence test looks only at single message entries.
+    # The convergence test checks each good separately, but the contraction bound may use the Euclidean norm
+    # over all goods. In that case, divide the test's threshold by sqrt(number of goods).
     lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
     accuracy = (stopping["tolerance"], scale_of(rules, n))
     rest = ConvergenceTest(

@@ -1,4 +1,4 @@
-"""The vectorised form of ``allocate``, which keeps the messages of many agents in one array.
+"""A vectorised form of the goods protocol ``allocate``. It keeps the messages of many agents in one array.
 
 Messages and results are bit-identical to those of ``allocate``. Discovery and the agreement on parameters
 still run as one protocol per agent.
@@ -42,7 +42,8 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents (the members) in vectorised form. Each gets the same result as from ``allocate``.
+    """Run the goods protocol for a group of agents at once. Each agent gets the same result as from the
+    per-agent protocol ``allocate``.
 
     Args:
         parts: member -> its configuration, which must satisfy ``fits``.

@@ -184,7 +184,9 @@ def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector
 
 
 def undetermined(game: Game) -> str | None:
-    """Return why convergence with floors or ceilings is not proved for this game, or None if it is."""
+    """Return a warning if floors or ceilings on shares may keep best responses from converging. Return None
+    if convergence is proved.
+    """
     free = inside(game.private, environment_of(game.rules, game.private).optimum().allocation)
     if min(free):
         return None
@@ -210,7 +212,7 @@ def _certificate(found: Result) -> Iterator[Check]:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
-        # Show the contraction bound without a pass or fail, because it is computed before the run. `vicinal
+        # The contraction bound is a prediction made before the run, so display it without a verdict. `vicinal
         # check` tests it against the recorded residuals.
         yield shown(CONTRACTION, bound, f"bound on the factor per round, {found.norm}", group=group)
     else:
@@ -289,8 +291,8 @@ def _hold(
 
 
 def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
-    """Return the reference share by which allocation errors are divided, and the largest relative error
-    allowed.
+    """Return the quantity of goods against which allocation errors are measured, and the largest relative
+    error allowed.
 
     The agents promise an accuracy relative to ``stopping.scale``. Errors are reported relative to the largest
     optimal share, unless that is negligible.

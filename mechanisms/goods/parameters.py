@@ -1,5 +1,7 @@
-"""The agents' agreement on the damping factor xi and the price scale delta before play. It also yields a
-bound that shows whether repeated best response is a contraction.
+"""The protocol by which agents agree on the mechanism's two parameters before play.
+
+The damping factor xi multiplies a relayed demand at each hop. The price scale delta converts demands to
+prices. The protocol also yields a bound that shows whether repeated best response is a contraction.
 
 Each agent contributes numbers computed from its routes and curvature bounds. Their minima and maxima are
 flooded, so all agents get identical values. In the default mode this reveals an agent's curvature to its
@@ -27,14 +29,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.node.utilities import Utility
 
-# The maximum factor by which decoding may multiply a relayed demand to undo its damping (xi^-diameter). The
-# limit keeps decoded demands, and their squares in the tax, from overflowing.
+# Each hop damps a relayed demand by the factor xi, so a receiver multiplies it by up to xi^-diameter to
+# recover it. This limit on the multiplier keeps demands, and their squares in the tax, from overflowing.
 _LARGEST_DECODING = 1e100
 
 
 @dataclass(frozen=True, slots=True)
 class ContractionCertificate:
-    """The contract's parameters and the contraction bound of best response under them.
+    """The parameters that the agents agreed on, and the resulting bound on how fast best responses converge.
 
     Attributes:
         xi: the damping factor.
@@ -205,8 +207,10 @@ def choose(
 def _best_eps(
     condition: Condition, routes: Routes, delta: float, span: tuple[float, float], block: bool
 ) -> Generator[ExtremumQuery, Numbers, float]:
-    """Return eps = 1 - xi for the damping xi that minimises the network's contraction bound. Each agent
-    proposes the eps that minimises its own bound, and the smallest proposal is used.
+    """Agree on the damping factor xi that gives the network its best contraction bound, and return eps = 1 -
+    xi.
+
+    Each agent proposes the eps that minimises its own bound, and the smallest proposal is used.
 
     If some agent has no such eps in the block norm, use the maximum norm as if goods did not interact,
     because a run without a guarantee still needs a xi.

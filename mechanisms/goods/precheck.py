@@ -178,8 +178,8 @@ def _hessian(utility: Utility) -> Matrix:
 def _coefficients(
     mechanism: str, curvature: Matrix, n: int, xi: float, delta: float
 ) -> tuple[Matrix, Matrix]:
-    """Return the derivatives of an agent's best-response demand with respect to another agent's demand and to
-    its own earlier demand.
+    """Return two derivatives of an agent's best-response demand: with respect to another agent's demand, and
+    with respect to its own earlier demand.
 
     These are C_i and E_i in ``spectral_radius``, where H_i is ``curvature``.
     """

@@ -40,8 +40,9 @@ if TYPE_CHECKING:
 
     Ratio = Callable[[Routes, float], float]
 
-# The tuned price scale exceeds the minimum needed for convergence by this fraction. The margin keeps the
-# contraction bound clear of 1 and costs two per cent of the speed. See ``tuned_delta`` for the minimum.
+# Best responses converge only if the price scale exceeds a minimum (see ``tuned_delta``). The tuned scale
+# adds this relative margin, which keeps the contraction bound clear of 1 but slows convergence by two per
+# cent.
 MARGIN = 0.02
 
 MAXIMUM_NORM = "maximum norm over all messages"
@@ -64,41 +65,47 @@ class Condition(Protocol):
     QUANTITY: str
 
     def curvature_range(self, curvature: tuple[Vector, Vector]) -> tuple[float, float]:
-        """Return a utility's lowest and highest curvature over all goods, given bounds on its negated second
-        derivative for each good.
+        """Reduce a utility's curvature bounds for each good to one range that covers all goods.
+
+        ``curvature`` holds the bounds on the utility's negated second derivative.
         """
 
     def row_bound(
         self, routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
     ) -> float:
-        """Return this agent's contraction bound at the damping xi = 1 - eps. It is the largest Jacobian row
-        sum of its best-response demand over all curvatures in [low, high].
+        """Return a bound on the factor by which this agent's best response can amplify errors in the
+        messages.
+
+        It is the largest Jacobian row sum of the agent's demand over all curvatures in [low, high], at the
+        damping factor xi = 1 - eps.
         """
 
     def tuned_delta(self, agents: int, high: float) -> float:
         """Return a small price scale at which the dynamics contract for every curvature <= high."""
 
     def best_eps(self, routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-        """Return eps = 1 - xi for the damping factor xi that gives this agent its best contraction bound.
+        """Find the damping factor xi that gives this agent its best contraction bound, and return eps = 1 -
+        xi.
 
         This is the largest eps at which ``row_bound`` is at most xi, or 0 if there is none.
         """
 
     def proof_eps(self, agents: int, halvings: int) -> float:
-        """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. The result is
-        the proof's initial eps, halved ``halvings`` times.
+        """Return a candidate for eps, which is 1 minus the damping factor.
+
+        The thesis' convergence proof starts from an initial eps and halves it repeatedly. This is the value
+        after ``halvings`` steps.
         """
 
     def proof_halvings(self, routes: Routes, eta: float) -> int:
-        """Return how often eps (1 minus the damping xi) must be halved until this agent meets the condition
-        of the convergence proof.
+        """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step
+        halves 1 - xi, until the convergence proof applies.
         """
 
     def proof_ratio(self, routes: Routes, eps: float) -> float:
-        """Return this agent's input to the choice of damping and price scale in the thesis' convergence
-        proof.
+        """Return the ratio R_i with which the thesis' proof tests convergence for agent i.
 
-        The input is a ratio R_i. The proof requires eta^2 < R_i (1 - eps), where eta bounds the curvatures,
+        The proof requires eta^2 < R_i (1 - eps), where eta bounds the curvatures,
         and derives the price scale from the smallest R_i.
         """
 
@@ -108,8 +115,9 @@ class Condition(Protocol):
         """
 
     def amplification(self, agents: int, weight: float) -> float:
-        """Return the largest allocation error per unit of message error. ``weight`` is the largest
-        ``weight_sum`` of any agent.
+        """Return the factor that converts an error in the messages into a bound on the allocation error.
+
+        ``weight`` is the largest ``weight_sum`` of any agent.
         """
 
 
@@ -117,7 +125,7 @@ class Condition(Protocol):
 
 
 def excess(routes: Routes, eps: float) -> float:
-    """Return how far ``weight_sum`` exceeds its value without damping, which is the number of other agents.
+    """Return ``weight_sum`` minus N - 1, for N agents. The result is 0 if relayed demands are not damped.
 
     The result is of order eps, so it is computed directly to avoid cancellation.
     """
@@ -125,7 +133,8 @@ def excess(routes: Routes, eps: float) -> float:
 
 
 def weight_sum(routes: Routes, eps: float) -> float:
-    """Return S_i, the sum of the factors by which agent i undoes the damping of the other agents' demands.
+    """Return the sum of the multipliers with which an agent recovers the other agents' demands. Relaying
+    damps a demand at each hop, and its multiplier undoes that.
 
     S_i = sum over r != i of xi^(-e(i,r)) at xi = 1 - eps. It is at least N-1 for 0 <= eps < 1.
     """
@@ -133,8 +142,10 @@ def weight_sum(routes: Routes, eps: float) -> float:
 
 
 def largest_eps(bound: Callable[[float], float]) -> float:
-    """Find the eps at which an agent's contraction bound ``bound(eps)`` equals the damping factor 1 - eps.
-    Return 0 if the bound is always larger. ``bound`` must be increasing.
+    """Find the best damping factor xi for one agent, and return eps = 1 - xi.
+
+    ``bound(eps)`` is the agent's contraction bound and must be increasing. The result solves ``bound(eps)`` =
+    1 - eps, or is 0 if the bound is always larger.
 
     max(1 - eps, bound) is smallest there, so the minimum of these eps over all agents minimises the bound of
     the whole network, which then equals xi.
@@ -149,15 +160,16 @@ def largest_eps(bound: Callable[[float], float]) -> float:
         return 0.0
     if holds(high):
         return math.exp(high)
-    for _ in range(60):  # 60 bisections narrow log eps from a range of 29 to below float resolution
+    # After 60 bisections, the interval for log(eps), initially 29 wide, is below float resolution.
+    for _ in range(60):
         middle = 0.5 * (low + high)
         low, high = (middle, high) if holds(middle) else (low, middle)
     return math.exp(low)
 
 
 def first_halving(routes: Routes, eta: float, eps_after: Callable[[int], float], ratio: Ratio) -> int:
-    """Return how often eps (1 minus the damping factor) must be halved until an agent meets the condition of
-    the thesis' convergence proof. The result is at most 60.
+    """Count the steps that an agent needs in the thesis' search for a damping factor xi. Each step halves eps
+    = 1 - xi, until the proof's convergence condition holds or 60 steps are done.
 
     The condition is eta^2 < R_i (1 - eps), and the function ``ratio`` computes R_i.
 
@@ -199,8 +211,9 @@ def row_sum(routes: Routes, eps: float, delta: float, a: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return this agent's contraction bound: the largest Jacobian row sum of its best-response demand for
-    inverse curvatures in [low, high].
+    """Return a bound on the factor by which this agent's best response can amplify errors in the messages.
+
+    It is the largest Jacobian row sum of the agent's demand for inverse curvatures in [low, high].
 
     The network's bound is the maximum of the damping xi and all agents' bounds.
 
@@ -216,8 +229,9 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """Return the smallest price scale, plus a margin, at which best response contracts for all utilities
-    whose inverse curvature a = -1/v'' is at most ``high``.
+    """Return a price scale slightly above the smallest one at which best response is a contraction.
+
+    The result holds for every utility v whose inverse curvature a = -1/v'' is at most ``high``.
 
     In the variables q / xi^d the best response does not contain xi: delta alone sets the speed, and
     N a_high / 2 is where contraction begins.
@@ -226,14 +240,16 @@ def tuned_delta(agents: int, high: float) -> float:
 
 
 def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-    """Return the eps at which this agent's contraction bound equals the damping xi = 1 - eps. Return 0 if no
-    xi < 1 brings the bound below 1.
+    """Find the damping factor xi that gives this agent its best contraction bound, and return eps = 1 - xi.
+
+    At that point the bound equals xi. Return 0 if no xi < 1 brings the bound below 1.
     """
     return largest_eps(lambda eps: row_bound(routes, eps, delta, low, high, block))
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return this agent's input to the choice of damping and price scale in the thesis' convergence proof.
+    """Return the ratio R_i with which the thesis' proof tests convergence for agent i. The ratios of all
+    agents determine the damping factor and the price scale.
 
     R_i = |xi^(-g_i) - S_i| / |N - 1 - S_i|; see the proof of Theorem 5.4 (thesis (4.70)).
     """
@@ -242,15 +258,17 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. For private goods
-    it is 0.75, halved ``halvings`` times, for any number of agents.
+    """Return a candidate for eps, which is 1 minus the damping factor.
+
+    For private goods, the thesis' convergence proof starts from 0.75 for any number of agents, and halves it
+    repeatedly. This is the value after ``halvings`` steps.
     """
     return math.ldexp(0.75, -halvings)
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often eps (1 minus the damping factor) must be halved until this agent meets the condition
-    of the thesis' convergence proof. See ``first_halving``.
+    """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step halves 1
+    - xi, until the convergence proof applies. See ``first_halving``.
     """
     return first_halving(routes, eta, lambda halvings: proof_eps(0, halvings), proof_ratio)
 
@@ -263,7 +281,7 @@ def proof_delta(agents: int, ratio: float) -> float:
 
 
 def amplification(agents: int, weight: float) -> float:
-    """Return the largest allocation error per unit of message error.
+    """Return the factor that converts an error in the messages into a bound on the allocation error.
 
     For the rule x_i = y_i - S_i/(N-1) + c/N it is 1 + weight/(N-1), with the largest ``weight_sum`` as
     weight.
@@ -272,7 +290,8 @@ def amplification(agents: int, weight: float) -> float:
 
 
 def bounded_amplification(agents: int, diameter: int, xi: float) -> float:
-    """Return the largest allocation error per unit of residual when shares have floors or ceilings.
+    """Return the factor that converts a residual (a message's distance from the best response) into a bound
+    on the allocation error. It applies when shares have floors or ceilings.
 
     A share at a bound does not respond to prices, so a = 0 is possible and there is no contraction factor.
     Dividing each proxy q_i^r by xi^d(i,r) removes xi from the best response. The row of y_i then has the

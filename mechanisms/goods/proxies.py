@@ -52,8 +52,8 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """Return where an agent finds each agent's demand in its neighbours' stacked messages, as two arrays of
-    row indices.
+    """Locate every agent's demand in the messages that this agent receives. The messages are stacked into one
+    matrix, and the result is two arrays of row indices.
 
     For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
     that this agent's proxy of r must relay.
@@ -66,7 +66,7 @@ def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp
     repeated = proxies.copy()
     for k, r in enumerate(routes.agents):
         if r in start:
-            # For a neighbour, relay the demand that it announced instead of a copy of that demand.
+            # A neighbour's demand is received first-hand, so relay the original instead of a copy.
             repeated[k] = start[r]
     return proxies, repeated
 
@@ -85,8 +85,8 @@ class Proxies(ABC):
         ValueError: for fewer than three agents or a parameter out of range.
     """
 
-    # The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of a good.
-    # The thesis uses 1.
+    # An agent pays a penalty for relaying demands inaccurately. This is its coefficient, in money per squared
+    # unit of a good. The thesis uses 1.
     penalty: Vector | float = 1.0
     slope: Vector
     _least_agents = 3
@@ -170,8 +170,9 @@ class Proxies(ABC):
         """Return the cost of the allocation, summed over goods."""
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """Return the part of the tax that is neither the cost of the allocation nor a penalty for relaying
-        demands wrongly. By default it is 0.
+        """Return an extra tax term that subclasses may define; the default is 0.
+
+        It is added to the cost of the allocation and the penalty for relaying demands wrongly.
         """
         return 0.0
 
@@ -204,8 +205,8 @@ class Proxies(ABC):
         return float(np.abs(message).max())
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return how far this agent's past messages, as kept by the learning dynamics, are from its newest
-        one.
+        """Return how much this agent's earlier messages differ from its newest one. Only the messages that
+        the learning dynamics still remember count.
         """
         return remembered(OWN)
 

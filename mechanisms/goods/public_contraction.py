@@ -1,5 +1,6 @@
-"""Contraction bounds of best response for public goods, in terms of the utility's curvature h = -v''. See
-also ``private_contraction``.
+"""Bounds on how fast repeated best response converges for public goods.
+
+They are written in terms of the curvature h = -v'' of a utility v. See also ``private_contraction``.
 
 For P > 1 features h are the eigenvalues of -Hess v. Rows of q sum to xi, the row of y_i to (thesis
 (4.75)-(4.77), exponents corrected for directed graphs)
@@ -48,8 +49,10 @@ def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
 
 
 def _echo(routes: Routes, eps: float, delta: float) -> float:
-    """Return the weight that an agent's best response gives to a neighbour's copy of the agent's own demand.
-    The module docstring calls it E.
+    """Return how strongly an agent's best response depends on its own earlier demand, which a neighbour
+    relays back to it.
+
+    The module docstring calls this weight E.
     """
     n, log_xi = len(routes.agents), math.log1p(-eps)
     apart = abs((n - 1) / n * math.exp(-log_xi) - math.exp(log_xi))
@@ -78,8 +81,9 @@ def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return this agent's contraction bound: the largest Jacobian row sum of its best-response demand for
-    curvatures in [low, high].
+    """Return a bound on the factor by which this agent's best response can amplify errors in the messages.
+
+    It is the largest Jacobian row sum of the agent's demand for curvatures in [low, high].
 
     The network's bound is the maximum of the damping xi and all agents' bounds.
 
@@ -103,14 +107,16 @@ def tuned_delta(agents: int, high: float) -> float:
 
 
 def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-    """Return the eps at which this agent's contraction bound equals the damping xi = 1 - eps. Return 0 if no
-    xi < 1 brings the bound below 1.
+    """Find the damping factor xi that gives this agent its best contraction bound, and return eps = 1 - xi.
+
+    At that point the bound equals xi. Return 0 if no xi < 1 brings the bound below 1.
     """
     return largest_eps(lambda eps: row_bound(routes, eps, delta, low, high, block))
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return this agent's input to the choice of damping and price scale in the thesis' convergence proof.
+    """Return the ratio R_i with which the thesis' proof tests convergence for agent i. The ratios of all
+    agents determine the damping factor and the price scale.
 
     R_i = C_i / D_i, or 0 if D_i <= 0; see the proof of Theorem 5.5 (thesis (4.80), (4.82)).
 
@@ -131,8 +137,10 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return eps = 1 - xi for a damping factor xi that the thesis' convergence proof tries. The result is the
-    proof's initial eps, halved ``halvings`` times.
+    """Return a candidate for eps, which is 1 minus the damping factor.
+
+    The thesis' convergence proof starts from an initial eps and halves it repeatedly. This is the value after
+    ``halvings`` steps.
 
     The initial value is 0.99 (1 - sqrt((N-1)/N)), which satisfies thesis (4.78).
     """
@@ -140,8 +148,8 @@ def proof_eps(agents: int, halvings: int) -> float:
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often eps (1 minus the damping factor) must be halved until this agent meets the condition
-    of the thesis' convergence proof. See ``first_halving``.
+    """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step halves 1
+    - xi, until the convergence proof applies. See ``first_halving``.
     """
     n = len(routes.agents)
     return first_halving(routes, eta, lambda halvings: proof_eps(n, halvings), proof_ratio)
@@ -155,7 +163,7 @@ def proof_delta(agents: int, ratio: float) -> float:
 
 
 def amplification(agents: int, weight: float) -> float:
-    """Return the largest allocation error per unit of message error.
+    """Return the factor that converts an error in the messages into a bound on the allocation error.
 
     For the rule x_i = (y_i + S_i)/N it is (1 + weight)/N, with the largest ``weight_sum`` as weight.
     """

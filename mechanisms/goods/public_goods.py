@@ -70,8 +70,8 @@ class PublicGoods(Proxies):
             raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
         # The derivative of the public good's level with respect to this agent's demand.
         self.slope = np.full(features, 1.0 / self.agents)
-        # The tax penalises a gap between the agent's demand and a neighbour's copy of it. This coefficient
-        # times the gap is the penalty's derivative with respect to the good's level.
+        # An agent pays a quadratic penalty if its demand differs from a neighbour's copy of that demand. The
+        # marginal penalty per unit of the public good is this coefficient times the difference.
         self._anchor = self.agents * delta * xi**2
 
     def price(self, view: ProxyView) -> Vector:
@@ -79,8 +79,10 @@ class PublicGoods(Proxies):
         return self.delta * ((self.agents - 1) * view.own - view.demands)
 
     def demand(self, view: ProxyView) -> Vector:
-        """Return the demand that brings the public good to the level that maximises this agent's payoff,
-        given the others' demands. The module docstring derives the formula.
+        """Return the demand that maximises this agent's payoff, given the others' demands.
+
+        This demand moves the public good to the agent's preferred level. The module docstring derives the
+        formula.
         """
         price = self.price(view) - self._anchor * (view.own + view.demands)
         wanted = self.utility.demand(price, self.agents * self._anchor)

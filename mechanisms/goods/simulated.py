@@ -116,8 +116,10 @@ def freely(draw: Draw) -> Draw:
 def allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Check a simulated run, and describe each problem found: an inaccurate allocation, an early stop, or a
-    sum of taxes that is not finite or depends on the order of addition.
+    """Check a simulated run, and describe each problem found.
+
+    The allocation must be accurate, and no agent may stop early. The sum of taxes must be finite and
+    independent of the order of addition.
     """
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
@@ -162,8 +164,8 @@ def free_allocation(
 
 
 def share_of(rules: Mapping[str, Any]) -> float:
-    """Return the fraction of the stopping threshold that residuals must reach: 1 for Cournot dynamics, and
-    one half for dynamics that remember earlier rounds.
+    """Return the factor by which the learning dynamics tighten the stopping threshold. It is 1 for Cournot
+    dynamics, and 1/2 for dynamics that remember earlier rounds.
     """
     return 1.0 if rules["learning"] == "cournot" else 0.5
 

@@ -24,8 +24,9 @@ if TYPE_CHECKING:
 
 
 def answering(agent: AgentId, strategy: Strategy) -> Answering:
-    """Wrap a deviating strategy so that it replaces an agent's best responses. Pass the result as
-    ``answering`` to the protocol ``allocate`` or ``scalable``.
+    """Adapt a deviating strategy so that an agent follows it instead of playing best responses.
+
+    Pass the result as the ``answering`` argument of the protocol ``allocate`` or ``scalable``.
     """
     return _Deviation(agent, strategy)
 
@@ -49,8 +50,8 @@ class _Deviation(Conduct):
         finite = np.where(np.isfinite(wanted), wanted, 0.0)
         seen = StrategyContext(self.agent, round_, price, true, seat.public)
         extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
-        # For a public good, agents report marginal values instead of demands. To ask for more, the agent
-        # therefore reports the larger marginal value that it has at a lower level.
+        # For a public good, an agent asks for more by overstating its marginal value instead of its demand.
+        # Marginal value falls with quantity, so the agent reports its value at a smaller quantity.
         return np.asarray(
             claimed.gradient(candidate - extra) if seat.public else np.clip(wanted + extra, *bounds_of(true))
         )
@@ -77,7 +78,8 @@ def is_public(contract: GoodsContract) -> bool:
 
 
 def claiming(contract: Any, strategy: Strategy) -> Any:
-    """Return the agent's contract with the utility that the strategy claims in place of the true one.
+    """Return the agent's contract (allocation and tax rule), with its true utility replaced by the strategy's
+    misreported one.
 
     Raises:
         ValueError: if the contract has no best response to such a utility.

@@ -74,8 +74,8 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
         guaranteed=agreed.guaranteed,
         threshold=rest.threshold,
         reach=agreed.distance * rest.threshold,
-        # Let recorded residuals exceed the contraction bound by the factor 1 / limit. The bound holds in a
-        # different norm, and the two norms differ by at most that factor (see ``weights``).
+        # The contraction bound ``limit`` is proved in one norm, and residuals are recorded in another. The
+        # norms differ by a factor of at most 1 / limit (see ``weights``), so allow that much slack.
         constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
         factor=agreed.bound(diameter),
         diameter=diameter,
@@ -86,8 +86,9 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
 
 
 def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
-    """Complete messages that so far hold only their sender's demand, by filling in the total demand in each
-    neighbour's subtree and the copies of neighbours' demands.
+    """Fill in the relayed parts of all agents' messages, given each agent's own demand.
+
+    These parts are the total demand in each neighbour's subtree and the copies of neighbours' demands.
 
     Subtree sums are accumulated from the leaves to the root.
     """

@@ -51,7 +51,8 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# The display name of the norm of the contraction bound, which ``vicinal.mechanisms.summary.weights`` defines.
+# The name shown to users for the norm in which convergence is proved. ``vicinal.mechanisms.summary.weights``
+# defines this norm.
 NORM = "maximum norm weighted along the tree"
 
 
@@ -73,8 +74,11 @@ class SummarySetup:
         return derive(self.maxima, rules, self.tree.agents) if self.maxima else None
 
     def _completed(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the public rules with the problem's typical share as the default for ``stopping.scale``. If
-        the agents derived no typical share, return the rules unchanged.
+        """Return the public rules with a default for ``stopping.scale``, the quantity to which allocation
+        errors are compared.
+
+        The default is the problem's typical share. If the agents derived none, the rules are returned
+        unchanged.
         """
         scales = self._scales(rules)
         return scales.complete(rules) if scales else rules
@@ -174,8 +178,8 @@ def scalable(
         ground.pack(),
         inner,
     )
-    # Forward the messages by hand instead of with `yield from`. A crash-recovery snapshot is valid only if
-    # the outermost generator yields it and it includes that generator's state.
+    # Drive the inner generator with an explicit loop instead of `yield from`. A crash-recovery snapshot is
+    # valid only if it comes from the outermost generator and includes that generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -252,8 +256,8 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
     extra = contribute(utility) if "solver" in rules else ()
     try:
         if may_search(rules) and not utility.curvature[0].all():
-            # Placeholder curvatures suffice here, because a linear utility makes all agents use the price
-            # search, which ignores them.
+            # If any utility is linear, all agents use the price search. That search ignores curvatures, so
+            # placeholder values suffice.
             own = contribution(np.ones(utility.goods), np.ones(utility.goods), utility.separable)
         else:
             own = contribution_of(utility, rules)

@@ -43,7 +43,8 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents (the members) in vectorised form. Each gets the same result as from ``scalable``.
+    """Run the summary mechanism for a group of agents at once. Each agent gets the same result as from the
+    per-agent protocol ``scalable``.
 
     Args:
         parts: member -> its configuration, which must satisfy ``fits``.

@@ -80,8 +80,8 @@ class SummaryContract(ABC):
         ValueError: for a utility with a different number of goods.
     """
 
-    # The weight of the tax penalty for relaying demands inaccurately, in money per squared unit of a good.
-    # The thesis uses 1.
+    # An agent pays a penalty for relaying demands inaccurately. This is its coefficient, in money per squared
+    # unit of a good. The thesis uses 1.
     penalty: Vector | float = 1.0
 
     def __init__(
@@ -99,8 +99,8 @@ class SummaryContract(ABC):
         self.repeated = np.arange(1, place.own.rows)
         self._shapes = {j: (layout.rows, goods) for j, layout in place.layouts.items()}
         self._neighbours, self._echo = place.own.neighbours, place.echo
-        # The message rows before this index hold the agent's demand and one sum of demands per tree
-        # neighbour.
+        # A message is a matrix. It starts with the agent's demand and one row per tree neighbour for the
+        # total demand in that neighbour's subtree. This index marks the end of those rows.
         self._last = 1 + len(self._neighbours)
 
         # Precompute where the demands and their sums are found in the array that stacks the neighbours'
@@ -113,9 +113,9 @@ class SummaryContract(ABC):
         self._added = len(read.added)
         self._taken = np.array([*read.added, *read.repeated, read.echo])
         self._segments = np.array(read.segments)
-        # Precompute the reciprocal weights of the message norm, with one column per good. The rows belong to
-        # the agent's demand, the sum of demands for each tree neighbour, and a neighbour's copy of the
-        # agent's demand.
+        # The message norm divides each entry by a weight, so precompute the reciprocals. Columns are goods.
+        # Rows are, in order: the agent's demand, the total demand of each neighbour's subtree, and a
+        # neighbour's copy of the agent's demand.
         y, n = terms.norm
         self._inverse: Matrix = 1.0 / np.stack([y, *(n[j] for j in self._neighbours), y])
         self._scratch = np.empty_like(self._inverse)
@@ -148,8 +148,10 @@ class SummaryContract(ABC):
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
-        """Decode the neighbours' messages into the demand in each neighbour's subtree, the total of these
-        demands, and the copy of this agent's demand. The result does not depend on this agent's message.
+        """Extract from the neighbours' messages the demands that determine this agent's outcome.
+
+        These are the demand in each neighbour's subtree, their total, and a neighbour's copy of this agent's
+        demand. The result does not depend on this agent's message.
         """
         taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
@@ -187,15 +189,19 @@ class SummaryContract(ABC):
         return self._norm(off, self._inverse)
 
     def size(self, message: Matrix) -> float:
-        """Return the weighted norm of a message's demand and subtree sums, without its copies of other
-        demands.
+        """Return the weighted norm of a message.
+
+        The norm covers the sender's demand and the total demands of subtrees. It omits the copies of
+        neighbours' demands.
         """
         rows = message[: self._last]
         return self._norm(rows, self._inverse[: len(rows)])
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return a bound on how far the past messages kept by the learning dynamics are from the newest ones.
-        It covers this agent's demand, its subtree sums, and a neighbour's copy of its demand.
+        """Return a bound on how much earlier messages differ from the newest ones. Only the messages that the
+        learning dynamics still remember count.
+
+        The bound covers this agent's demand, its subtree sums, and a neighbour's copy of its demand.
 
         The learning dynamics report one maximum per message, so the smallest row weight is applied to it.
         """
@@ -263,8 +269,8 @@ class EchoContract(SummaryContract):
 
 
 class AnchoredContract(SummaryContract):
-    """The allocation and tax rule for private goods in the "anchored" variant, which ties an agent's demand
-    to a neighbour's copy of it (the echo).
+    """The allocation and tax rule for private goods in the "anchored" variant. A neighbour echoes each
+    agent's demand back to it, and the agent pays a penalty for departing from that echo.
 
     A tax on the gap between the demand and its echo makes the best response independent of the echo: x_i =
     argmax v_i(x) - |x|^2 / (2 D) - x.(A_i - c/N) / D, with D = D_i. At the maximum, D grad v_i(x_i) = x_i +
@@ -275,7 +281,8 @@ class AnchoredContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        # The price scale times the other agents' total weight, called D in the class docstring.
+        # Precompute D = delta (1 - w) for the best response, where delta is the price scale and w is this
+        # agent's weight.
         self._span = self.delta * self.rest
         self._ridge = 1.0 / self._span
         self.slope = self.rest
@@ -326,7 +333,8 @@ class AnchoredPublicContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        # The price scale times the other agents' total weight, called D in the class docstring.
+        # Precompute D = delta (1 - w) for the best response, where delta is the price scale and w is this
+        # agent's weight.
         self._span = self.delta * self.rest
         self.slope = np.ones_like(self.rest)
 
@@ -340,8 +348,10 @@ class AnchoredPublicContract(SummaryContract):
         return demand + view.others
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the agent's personal price for the public good. The price rises with the agent's own demand,
-        as a neighbour relays it, and falls with the others' total demand.
+        """Return the agent's personal price for the public good.
+
+        The price rises with a neighbour's copy of the agent's demand, and falls with the others' total
+        demand.
         """
         return self.delta * (self.rest * view.own - self.weight * view.others)
 

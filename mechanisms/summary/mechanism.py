@@ -84,8 +84,9 @@ class TreeSummary(GoodsMechanism):
         super().check(spec)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Raise Invalid if the graph is directed, or if it has so few agents that their weights, each at most
-        ``mechanism.cap``, cannot sum to 1.
+        """Raise Invalid if the graph is directed or has too few agents.
+
+        The agents' weights must sum to 1, and none may exceed ``mechanism.cap``.
         """
         cap = spec.mechanism.cap
         if directed:
@@ -146,8 +147,9 @@ class TreeSummary(GoodsMechanism):
 
 
 def foreseen_terms(game: Game) -> SummaryParameters:
-    """Compute centrally the parameters that the agents will agree on. The weight, which differs between
-    agents, is that of the first agent in ``game.private``.
+    """Predict the parameters that the agents will agree on, without running the protocol.
+
+    Each agent has its own weight. The result holds that of the first agent in ``game.private``.
 
     Raises:
         ValueError: if a parameter is invalid.

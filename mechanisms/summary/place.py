@@ -17,8 +17,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The layout of the rows in agent j's message. Its demand y comes first, then one sum of demands n per
-    tree neighbour, then the copies q of neighbours' demands that it echoes back.
+    """The order of the rows in the matrix that an agent sends as its message.
+
+    Agent j's own demand (y) comes first. Next is the total demand in each tree neighbour's subtree (n). Last
+    are the copies of neighbours' demands that it echoes back (q).
 
     Attributes:
         neighbours: N(j), its tree neighbours in ascending order.
@@ -41,8 +43,8 @@ class Layout:
 
 
 class RowSelection(NamedTuple):
-    """The row indices at which an agent finds demands and sums of demands in its neighbours' stacked
-    messages.
+    """The rows that an agent reads from its neighbours' messages, once these are stacked into one matrix.
+    Each row holds a demand or a sum of demands.
 
     Attributes:
         added: for each neighbour j, the rows that add up to B_i^j: j's demand and the sums behind j.
@@ -75,8 +77,8 @@ class TreePosition:
     layouts: Mapping[AgentId, Layout]
 
     def reads(self, start: Mapping[AgentId, int]) -> RowSelection:
-        """Return the row indices at which this agent finds demands and sums of demands in its neighbours'
-        stacked messages.
+        """Locate the demands and sums of demands that this agent reads. Return their row indices in the
+        matrix that stacks its neighbours' messages.
 
         Args:
             start: neighbour on the tree -> the first row of its message.

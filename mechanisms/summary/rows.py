@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 
 class Rows:
-    """Row indices into one array that stacks the messages of a group of agents, called members. They locate
-    each agent's message and the rows that it reads from its neighbours.
+    """An index into the matrix that stacks the messages of a group of agents (the members). It locates each
+    agent's own message and the rows that the agent reads from its neighbours.
 
     The rows of tree neighbours outside the group follow the members' rows.
     """
@@ -60,11 +60,12 @@ class Rows:
         self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
         carried = np.array([len(place.own.carried) for place in places])
         self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
-        # The ranges of message rows that are added to get the others' total demand for each agent. Each range
-        # begins with the zeroed row of the agent's own demand, to match ``np.add.reduce`` bit for bit.
+        # Each agent sums a range of message rows to get the other agents' total demand. The range starts at
+        # the agent's own demand, which is set to 0 first, so that the sum matches ``np.add.reduce`` bit for
+        # bit.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
-        # The ranges over which ``squares`` adds each agent's penalties: all message entries after the demand.
-        # The demand's last entry is set to 0 there and serves as the sum's initial value.
+        # ``squares`` sums an agent's penalties for inaccurate relaying over these ranges, which cover its
+        # message after its own demand. It sets the demand's last entry to 0 and starts the sum there.
         ends = np.append(self.own[1:], self.count)
         self._flat = np.stack([self.own + 1, ends], axis=1).ravel()
         self._order = np.argsort(-degree, kind="stable")
@@ -77,8 +78,8 @@ class Rows:
                 for one, place in zip(agreed, places, strict=True)
             ]
         )
-        # The reciprocal of each row's weight in the norm. It is 0 for a copy of a neighbour's demand, because
-        # that neighbour counts the copy in its own residual.
+        # The message norm divides each row by a weight, so precompute the reciprocals. Rows that copy a
+        # neighbour's demand get 0, because that neighbour includes them in its own residual.
         self._inverse = np.zeros((self.count, weights.shape[1]))
         self._inverse[np.sort(np.concatenate([self.own, self._behind]))] = 1.0 / weights
 
@@ -118,8 +119,10 @@ class Rows:
         return SummaryView(others, messages[self._echoes], targets[:-1])
 
     def _total(self, targets: Matrix) -> Matrix:
-        """Return, for each agent, the others' total demand by adding up its subtree sums. The order of
-        addition is that of ``np.add.reduce`` for a single agent, so the bits agree.
+        """Return, for each agent, the total demand of all other agents.
+
+        The demands of its neighbours' subtrees are added in the same order as by ``np.add.reduce`` for a
+        single agent, so the results are bit-identical.
         """
         if targets.shape[1] == 1:
             return np.asarray(np.add.reduceat(targets, self._sums, axis=0)[::2])
@@ -130,8 +133,8 @@ class Rows:
         return total
 
     def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
-        """Return each agent's tax penalty for relaying sums and copies of demands that differ from the
-        correct values in ``targets``.
+        """Return each agent's tax penalty for relaying demands inaccurately. ``targets`` holds the sums and
+        copies of demands that it should have sent.
         """
         goods = said.shape[1]
         off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)

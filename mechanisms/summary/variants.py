@@ -15,14 +15,15 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# The default limit on an agent's weight in the "weighted" variant. With 0.49, one dominant agent makes a run
-# three to five times as long. With 0.40, the other agents' weights are too large.
+# The default upper limit on an agent's weight in the "weighted" variant, where weights sum to 1. It is a
+# compromise: at 0.49, one dominant agent makes a run three to five times as long, and 0.40 shifts too much
+# weight to the other agents.
 CAP = 0.45
 
 
 def most_capped(cap: float) -> int:
-    """Return how many of the network's largest curvatures the agents must collect to compute weights that are
-    limited to ``cap``.
+    """Return how many of the largest curvatures the agents must collect from the network. They need these to
+    find out whose weights reach the limit ``cap``.
 
     This is one more than the number of weights that can reach the cap, given that weights sum to 1. Each
     agent's curvature is represented by the midpoint of its range.
@@ -43,8 +44,8 @@ class GoodStatistics:
     ratio: float  # the largest (high - low) / (high + low) of any agent's curvature range
     top: tuple[float, ...]  # the largest midpoints of the agents' curvature ranges, in descending order
     others: float  # the sum of the midpoints of the other agents' curvature ranges
-    # For the subtree of each tree neighbour: the sum of its agents' curvature midpoints, the number of its
-    # agents, and its largest midpoints.
+    # Statistics of each tree neighbour's subtree: (sum of curvatures, number of agents, largest curvatures).
+    # An agent's curvature is represented by the midpoint of its range.
     behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]
 
 
@@ -55,7 +56,8 @@ class VariantParameters:
     weight: float
     rest: float
     delta: float
-    # The largest relative deviation of any agent's curvature from its weight times the price scale.
+    # Ideally, each agent's curvature equals its weight times the price scale. This is the largest relative
+    # deviation from that ideal.
     spread: float
     limit: float
     largest: float  # the largest weight of any agent
@@ -132,8 +134,9 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
     # The default price scale is the largest ratio of an agent's upper curvature bound to its weight, over
     # both capped and uncapped agents.
     delta = float(contract.get("delta", high * max(1.0 / scale, column.top[0] / cap)))
-    # Collect pairs (G, weight), where G = curvature midpoint / (weight * delta). Each agent at the weight cap
-    # gets a pair. The other agents all have the same G and share one pair.
+    # An agent's contraction bound depends on its weight and on the ratio curvature midpoint / (weight * price
+    # scale). List (ratio, weight) for each agent whose weight is capped. All other agents have the same
+    # ratio, so one entry covers them.
     groups = [(mid / (cap * delta), cap) for mid in column.top[:capped]]
     if capped < len(column.top):
         groups.append((1.0 / (scale * delta), min(cap, scale * column.top[capped])))
@@ -154,8 +157,11 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
 
 
 def water_level(total: float, top: tuple[float, ...], cap: float) -> tuple[float, int]:
-    """Find the factor s at which the weights min(cap, s mid_i) sum to 1, where mid_i is the midpoint of agent
-    i's curvature range. Return s and the number of agents at the cap.
+    """Scale the agents' weights so that they sum to 1 and none exceeds ``cap``. Return the scale factor and
+    the number of agents at the cap.
+
+    With the factor s, agent i has the weight min(cap, s mid_i), where mid_i is the midpoint of its curvature
+    range.
 
     Args:
         total: the sum of all midpoints.

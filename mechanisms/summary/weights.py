@@ -121,8 +121,10 @@ class Contribution:
 
 
 def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
-    """Return the curvature ranges that an agent contributes to the choice of parameters. They bound the
-    eigenvalues of its utility's negated Hessian (public goods) or of that matrix's inverse (private goods).
+    """Return bounds on the curvature of an agent's utility, from which the mechanism's parameters are chosen.
+
+    For public goods, they bound the eigenvalues of the negated Hessian. For private goods, they bound those
+    of its inverse.
 
     Raises:
         ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
@@ -158,7 +160,9 @@ def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:
 
 @dataclass(frozen=True, slots=True)
 class SummaryParameters:
-    """The parameters of one agent's summary contract. Only ``weight``, ``rest`` and ``norm`` vary by agent.
+    """The parameters of one agent's allocation and tax rule in the summary mechanism.
+
+    Only ``weight``, ``rest`` and ``norm`` vary by agent.
 
     Attributes:
         weight, rest: w_i and 1 - w_i, shape (K,).
@@ -325,12 +329,14 @@ def _column(tree: ConvergecastResult, own: Contribution, k: int) -> GoodStatisti
 def _reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """Return the largest allocation error and the largest message error, each per unit of residual. The
-    module docstring derives them as ``amplification`` and ``distance``.
+    """Return two factors that convert a residual (a message's distance from the best response) into error
+    bounds: one for the allocation and one for the messages.
+
+    The module docstring derives them as ``amplification`` and ``distance``.
     """
     delta, spread = chosen.delta * chosen.stretch, chosen.spread
-    # The error in an agent's estimate of total demand per unit of residual: (|U| + |E_i|) / r in the module
-    # docstring.
+    # This factor times the residual bounds the error in an agent's estimate of total demand. The module
+    # docstring derives it as (|U| + |E_i|) / r.
     demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1
     distance = spread * demands + 1.0 + spread + diameter
     if public:
@@ -341,8 +347,10 @@ def _reach(
 def _bounded_reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """Return the largest allocation error and message error per unit of residual when shares have floors or
-    ceilings. The message error has no bound then, and is returned as infinity.
+    """Return the factors that convert a residual into bounds on the allocation error and the message error,
+    for shares with floors or ceilings.
+
+    The message error has no bound in this case, so its factor is infinite.
     """
     delta, spread = chosen.delta * chosen.stretch, max(1.0, chosen.spread)
     amplification = (

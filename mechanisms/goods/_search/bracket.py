@@ -23,8 +23,9 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 CANDIDATES = 25
-# An agent replies to each candidate price or level with three numbers: the finite part of its answer, the
-# answer's sign if it is infinite (otherwise 0), and the absolute value of the finite part.
+# An agent's demand or marginal value may be infinite, so it is encoded as three numbers that can be summed
+# over agents: its finite part, its sign if it is infinite (otherwise 0), and the finite part's absolute
+# value.
 ROWS = 3
 _RESOLUTION = 16 * sys.float_info.epsilon
 # The search considers roots whose magnitude lies between these multiples of the typical price or amount.
@@ -34,14 +35,16 @@ _SMALLEST, _LARGEST = 2.0**-70, 2.0**60
 class _Point(NamedTuple):
     position: float
     total: Vector  # the sum of all agents' replies at this point, shape (ROWS,)
-    # This agent's encoded demand or marginal value at this point, shape (ROWS,). A central search stores one
-    # column per agent.
+    # This agent's demand or marginal value at this point, encoded as ``ROWS`` numbers. When the search runs
+    # centrally, the array has one column per agent.
     own: Matrix
 
 
 class _Bracket:
-    """A shrinking interval around the clearing price of one private good, or the optimal level of one public
-    feature. If there are several roots, it finds the one nearest to zero.
+    """An interval that shrinks around the market-clearing price of one good.
+
+    For a public good, it brackets the optimal level of one feature instead. If there are several roots, it
+    finds the one nearest to zero.
 
     The root lies beyond ``near`` and not beyond ``far``, seen from zero.
     """
@@ -92,8 +95,9 @@ class _Bracket:
             self.done = not width > max(_RESOLUTION * abs(self.far.position), _SMALLEST * self.unit)
 
     def estimate(self) -> tuple[float, Any]:
-        """Return the estimated clearing price and this agent's demand at that price. For a public good,
-        return the estimated level and this agent's marginal value.
+        """Return the estimated clearing price and this agent's demand at that price.
+
+        For a public good, return the good's estimated level and this agent's marginal value.
 
         Both numbers are interpolated between the bracket's ends, so that all agents' values sum to the
         target.
@@ -113,8 +117,11 @@ class _Bracket:
         return near.position + fraction * (far.position - near.position), own
 
     def _side(self, point: _Point) -> float:
-        """Return 1 if the agents' total demand (or marginal value) at this point exceeds the target, and -1
-        if it falls short. Return 0 if the difference is within rounding error.
+        """Return the sign of the excess demand at a candidate price: 1, -1, or 0 if it is within rounding
+        error.
+
+        The excess is the agents' total demand minus ``self.target``. For a public good, marginal values take
+        the place of demands.
         """
         finite, infinite, size = point.total
         if infinite:
@@ -129,7 +136,10 @@ class _Bracket:
 
 
 class RootSearch:
-    """A simultaneous search for the equilibrium prices or levels of all goods, with one bracket per good."""
+    """A search for the equilibrium prices of all goods at once, with one shrinking interval per good.
+
+    For a public good, it searches for the level of each feature instead.
+    """
 
     def __init__(self, rules: Mapping[str, Any], scales: Scales) -> None:
         self._public = "features" in rules
@@ -160,8 +170,10 @@ class RootSearch:
         return np.column_stack([bracket.candidates() for bracket in self._brackets])
 
     def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
-        """Shrink each good's bracket, given the agents' replies to the candidate prices or levels. ``total``
-        is the sum of all replies and ``own`` is this agent's. Both have the shape that ``reply`` returns.
+        """Shrink each good's search interval, given the agents' replies to the candidate prices.
+
+        For a public good, the candidates are levels of the good. ``total`` is the sum of all replies and
+        ``own`` is this agent's. Both have the shape that ``reply`` returns.
         """
         for k, bracket in enumerate(self._brackets):
             if not bracket.done:
@@ -179,8 +191,10 @@ class RootSearch:
         return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
     def uncertainty(self) -> float:
-        """Return the largest difference, over all goods, between this agent's allocations at the two ends of
-        the search interval.
+        """Return how uncertain this agent's allocation still is.
+
+        This is the largest difference, over all goods, between its allocations at the two ends of the search
+        interval.
         """
         ends = [(b.near, b.far) for b in self._brackets if b.near and b.far]
         gaps = (a.position - b.position if self._public else a.own[0] - b.own[0] for a, b in ends)

@@ -31,7 +31,7 @@ NORM = "none: price search"
 
 
 class _PrivateTable(PrivateGoods):
-    # The price search accepts two agents, because a third is needed only for best-response play to converge.
+    # Two agents are enough for the price search. Only best-response play needs three in order to converge.
     _least_agents = 2
 
 
@@ -74,7 +74,8 @@ class Seat:
         return {"xi": self.contract.xi, **named} if isinstance(self.contract, Proxies) else named
 
     def equilibrium_demand(self, amount: Vector, price: Vector, used: Vector) -> Vector:
-        """Return the demand y_i that the agent must announce to get ``amount`` at ``price`` in equilibrium.
+        """Return the demand that the agent must announce to get ``amount`` at ``price`` in equilibrium.
+
         ``used`` is the total amount allocated to all agents.
         """
         n, delta, tables = self.agents, self.contract.delta, isinstance(self.contract, Proxies)

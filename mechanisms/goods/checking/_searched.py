@@ -41,7 +41,7 @@ _SEARCHED = 200
 
 
 def rebuild_seats(game: Game) -> dict[str, Seat]:
-    """Repeat the agents' set-up in lockstep and return each agent's data for the price search."""
+    """Rebuild each agent's data for the price search by simulating the run's set-up phase."""
     parts = game.parts("check")
     prepare = _mechanism_of(game)._prepare
     utilities = {i: tables.utility_of(part) for i, part in parts.items()}

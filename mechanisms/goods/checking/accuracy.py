@@ -72,8 +72,9 @@ def _between_bounds(
 
 
 def public_goods(x: Vector, utilities: Mapping[str, Utility]) -> float:
-    """Return an upper bound on the distance of the public good's level x from the optimum. The bound is the
-    norm of the agents' summed gradients at x, divided by the sum of their lowest curvatures.
+    """Return an upper bound on the distance of the public good's level x from the optimum.
+
+    The bound is the norm of the agents' summed gradients at x, divided by the sum of their lowest curvatures.
     """
     agents = sorted(utilities)
     slopes = np.array([utilities[i].gradient(x) for i in agents])

@@ -37,12 +37,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# The tolerance for an agent's relative gain from deviating. Rounding causes small gains, because the check
-# and the agents add a payoff's cancelling terms in different orders. A faulty tax rule would allow far larger
-# ones.
+# An agent's relative gain from deviating counts as rounding error up to this value. Such gains arise because
+# the check and the agents add a payoff's cancelling terms in different orders. A faulty tax rule would allow
+# far larger gains.
 GAIN = 1e-9
-# The maximum number of agents, evenly spread over the ids, for which profitable deviations are searched
-# numerically. The closed-form best response is tried for all agents.
+# The numerical search for profitable deviations covers at most this many agents, evenly spread over the ids.
+# The closed-form best response is tried for all agents.
 SEARCHED = 2000
 
 
@@ -96,8 +96,8 @@ class _Case:
         self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
     def lines(self) -> Iterator[Check]:
-        # In asynchronous mode an agent may have computed its outcome from older messages than its neighbours'
-        # final ones. Allow for the distance between the two.
+        # Outcomes are recomputed from the final messages, but an asynchronous agent may have used older ones.
+        # Widen the tolerance by how much those messages can differ.
         drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
         yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
         yield contraction(self.evidence, self.rebuilt, self.messages)
@@ -236,10 +236,10 @@ class _Case:
     def _gain(self) -> float:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
-        # Tolerate the gain that remains because agents stop at a small distance r from their best responses:
-        # at most r^2 / 2 times the payoff's curvature. That curvature comes from the utility, the tax's
-        # squared penalties (2 each), and the tax on the gap between the agent's demand and a neighbour's copy
-        # of it.
+        # Agents stop at a small distance r from their best responses, so a deviation can still gain up to r^2
+        # / 2 times the payoff's curvature. Tolerate that gain. The curvature comes from the utility and from
+        # two parts of the tax: the penalties for inaccurate relaying (curvature 2 each), and the penalty on
+        # the gap between an agent's demand and a neighbour's copy of it.
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
@@ -284,8 +284,10 @@ class _Case:
         )
 
     def _restful(self) -> tuple[list[Matrix], float]:
-        """Return the allocations of the recorded rounds in which all agents had converged, and the largest
-        relative violation of feasibility in the other rounds.
+        """Split the recorded rounds by whether all agents had converged, for the feasibility check.
+
+        Return the allocations of the converged rounds, and the largest relative violation of feasibility in
+        the other rounds.
         """
         rounds, residuals = self.evidence.complete("residual")
         at, values = self.evidence.complete("allocation")
@@ -312,7 +314,8 @@ class _Case:
         return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
 
     def _ends(self, name: str) -> list[dict[str, float]]:
-        """Return each agent's final value of the quantity ``name``, from every source that has it.
+        """Return the agents' final values of the quantity ``name``, both as reported in their results and as
+        recorded during the run.
 
         The result is a list of dicts keyed by agent. The first comes from the agents' results, and the second
         from the last recorded round, if available.
@@ -348,7 +351,10 @@ class _Case:
         return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
 
     def rationality(self) -> Check:
-        """Check that no agent is worse off than with a free equal share, or without the public good."""
+        """Check individual rationality: no agent is worse off than with its outside option.
+
+        That option is a free equal share of the private goods, or no public good.
+        """
         worst, who = -math.inf, ""
         share = (
             np.array(self.rules["capacities"], dtype=np.float64) / len(self.agents)

@@ -88,8 +88,9 @@ class _Rebuildable(Interface):
 
 
 def _mechanism_of(game: Game) -> _Rebuildable:
-    """Return the built-in mechanism that can rebuild this game's contracts. The choice ignores the
-    mechanism's name in the rules, because a subclass changes that name.
+    """Return the built-in mechanism that can rebuild this game's allocation and tax rules.
+
+    It is not looked up by the name in the rules, because a subclass has a different name.
     """
     return cast("_Rebuildable", plugins.family("summary" if "variant" in game.rules else "private-goods"))
 
@@ -117,8 +118,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
     rules, certificate, rest = parts[first].contract, found[first].certificate, games[first].rest
     goods = utilities[first].goods
     block = certificate.norm == BLOCK_NORM
-    # This factor converts the agents' error limit for single message entries into a limit on the Euclidean
-    # length over all goods, which the block norm measures.
+    # Agents limit the error of each good separately, but the contraction bound may use the Euclidean norm
+    # over all goods. This factor converts their limit to that norm.
     lengths = math.sqrt(goods) if block else 1.0
 
     def nash(optimum: Optimum) -> Profile:
@@ -147,8 +148,9 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         guaranteed=certificate.guaranteed,
         threshold=rest.threshold,
         reach=rest.reach * lengths,
-        # With floors or ceilings, let recorded residuals grow by up to xi^-diameter, where xi is the damping
-        # of relayed demands. Residuals are then non-increasing only in a norm that undoes this damping.
+        # If shares have floors or ceilings, residuals are proved not to grow only in a rescaled norm. That
+        # norm undoes the factor xi by which each hop damps a relayed demand. Recorded residuals are not
+        # rescaled, so allow them to grow by a factor of xi^-diameter.
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,
@@ -159,7 +161,7 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
 
 
 def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:
-    """Return the largest residual that rounding errors explain for messages of this size. An agent with a
-    smaller residual counts as converged.
+    """Return the residual below which an agent counts as converged because only rounding error remains. It
+    depends on the magnitude of the messages.
     """
     return ROUNDING * rebuilt.size(profile)

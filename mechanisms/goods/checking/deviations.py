@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.interface.contract import Contract, Outcome
     from vicinal.node.protocol.numbers import Matrix
 
-# The sizes of the changes that the search tries on a message, relative to the size of that message.
+# The step sizes that the search for a profitable deviation tries, relative to the magnitude of the agent's
+# message.
 SIZES = tuple(float(size) for size in np.geomspace(1e-4, 30.0, 9))
 # Besides the agent's demand, the search varies at most this many message entries one by one. For larger
 # messages it picks the entries at random.
@@ -78,16 +79,17 @@ class Search:
         return value - outcome.tax
 
     def size(self, message: Matrix) -> float:
-        """Return the unit of the search's steps: the message's largest absolute entry, but at least a typical
-        share.
+        """Return the base step size of the search for a deviation. It is the message's largest absolute entry
+        or an agent's typical share, whichever is larger.
         """
         return max(self.amount, float(np.abs(message).max()))
 
     def candidates(
         self, message: Matrix, others: Sequence[Matrix], sizes: Sequence[float] = (1e-2, 1.0)
     ) -> Iterator[tuple[str, Matrix]]:
-        """Yield alternatives to the agent's message as (description, message) pairs. ``sizes`` are the
-        relative changes to try on the entries other than the agent's demand.
+        """Yield messages that the agent could send instead of its own, as (description, message) pairs.
+
+        ``sizes`` are the relative changes to try on the entries other than the agent's demand.
         """
         size = self.size(message)
         yield "a message of zeros", np.zeros(message.shape)

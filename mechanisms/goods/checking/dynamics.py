@@ -1,4 +1,6 @@
-"""The check that recorded residuals shrank as fast as the recomputed contraction bound requires."""
+"""A check that a recorded run converged at least as fast as its theoretical contraction bound, which is
+recomputed for the check.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,8 @@ if TYPE_CHECKING:
 # The relative tolerance for comparing the observed convergence rate with its bound. It is needed because the
 # rate is computed from residuals, which lose most of their digits to cancellation.
 DIGITS = 1e-6
-# The maximum number of rounds, evenly spread over the run, that are compared pairwise to measure the
-# convergence rate.
+# The convergence rate is measured between pairs of rounds. At most this many rounds are used, evenly spread
+# over the run.
 ROUNDS = 600
 
 
@@ -93,7 +95,7 @@ def _certificate(evidence: RecordedRun, rebuilt: RebuiltContracts) -> str | None
 
 
 def _telling(rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float) -> tuple[int, int]:
-    """Return the indices of the first and last rounds whose residual exceeds the rounding level."""
+    """Return the indices of the first and last rounds whose residual exceeds the rounding error ``noise``."""
     above = np.flatnonzero(residuals > noise)
     return (int(above[0]), int(above[-1])) if above.size else (0, 0)
 
@@ -105,13 +107,15 @@ def _mean(rounds: NDArray[np.int64], residuals: NDArray[np.float64], first: int,
 def _worst(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, constant: float, factor: float
 ) -> tuple[float, tuple[int, int] | None]:
-    """Return the slowest convergence factor per round between two recorded rounds, and those two rounds.
+    """Find the pair of recorded rounds between which the residual shrank most slowly. Return the factor per
+    round and the two rounds.
 
     For residuals r and rounds s < t the factor is (r_t / (constant r_s))^(1/(t-s)). The result is (0, None)
     if no pair of residuals exceeds ``noise``.
     """
-    # Choose the pairs of rounds s < t on which to test residual[t] <= constant * factor^(t-s) * residual[s].
-    # If the constant is 1, consecutive rounds suffice. Otherwise distant rounds give a stricter test.
+    # The contraction bound requires residual[t] <= constant * factor^(t-s) * residual[s] for all rounds s <
+    # t. If the constant is 1, it is enough to test consecutive rounds. Otherwise distant pairs give a
+    # stricter test.
     if constant == 1.0:
         s, t = np.arange(rounds.size - 1), np.arange(1, rounds.size)
     else:
@@ -131,8 +135,9 @@ def _worst(
 def _settled(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, after: int, missing: str | None
 ) -> Check:
-    """Check a run whose contraction bound is 0, which means convergence in finitely many rounds. From round
-    ``after`` of play onwards, residuals must be within rounding error.
+    """Check that only rounding error remains in the residuals once ``after`` rounds have been played.
+
+    This applies to runs with a contraction bound of 0, which converge in finitely many rounds.
     """
     late = rounds >= rounds[0] + after
     largest = float(residuals[late].max(initial=0.0))

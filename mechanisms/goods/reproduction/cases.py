@@ -22,14 +22,15 @@ DYNAMICS: tuple[Dynamics, ...] = ("cournot", "exponential", "k10")
 # The dynamics used in the thesis. Cournot best response is added as a baseline.
 OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 
-# The random seeds of the runs, which are also those of the reference round counts. A seed determines the
-# random graph and the utilities' coefficients (theta is sampled first, then sigma).
+# Each seed determines a random graph and the utilities' coefficients (theta is sampled first, then sigma).
+# The reference round counts in ``published`` use the same seeds.
 SEEDS = range(5)
 # The thesis does not publish its random graph. The graph with this seed gives the same four parameter values
 # that Table 1 of the thesis prints for it.
 WITNESS = 8
 
-# A run ends at this 2-norm distance from the Nash message, where the thesis makes its comparisons.
+# A run ends when the messages are within this Euclidean distance of the Nash equilibrium. The thesis compares
+# runs at the same distance.
 TOLERANCES: dict[Mechanism, float] = {"private-goods": 1e-3, "public-goods": 1e-5}
 # The limit on rounds of play. Instances that need more are reported as not having reached the tolerance.
 LIMIT = 60_000

@@ -254,8 +254,9 @@ def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
 
 
 def _aside(angle: float, back: float, off: float) -> tuple[float, float]:
-    """Return a label's (x, y) offset from a line with this angle. The label moves ``back`` points backwards
-    along the line and ``off`` points perpendicular to it, upwards.
+    """Return the (x, y) offset that places a label beside a sloping line.
+
+    The label moves ``back`` points backwards along the line and ``off`` points perpendicular to it, upwards.
     """
     along = np.radians(angle)
     return (

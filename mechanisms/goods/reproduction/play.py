@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
 # The number of rounds between two calls of the progress callback ``watch``.
 WATCH_EVERY = 64
-# This exponent limits the size of stored curves. Every round below 2^THIN is stored, and the spacing of
-# stored rounds doubles there and at each further power of two.
+# Convergence curves are thinned to limit their size. Every round below 2^THIN is stored. From there on, the
+# spacing of stored rounds doubles at each power of two.
 THIN = 9
 
 
@@ -108,8 +108,8 @@ class Observer:
         self._first = max(self._first, self._off)
 
     def _begin(self, say: Say) -> None:
-        """Read the agreed parameters xi and delta, which an agent records when play begins, and compute the
-        equilibrium for them.
+        """Compute the equilibrium against which the run is measured. It depends on the damping factor and the
+        price scale, which an agent records when play begins.
         """
         facts = say.record or {}
         self.xi, self.delta = facts["xi"], facts["delta"]

@@ -33,8 +33,8 @@ TABLE_ONE: dict[tuple[Mechanism, Graph], tuple[PublishedNumber, PublishedNumber]
     ("public-goods", "er"): (PublishedNumber("1e-03", ".0e"), PublishedNumber("0.8744", ".4f")),
 }
 
-# The order of magnitude, as a power of ten, that the thesis states for the messages' relative distance from
-# the equilibrium when a run reaches its tolerance. ``Curve.relative`` defines that distance.
+# The thesis states roughly how close to the equilibrium the messages are when a run reaches its tolerance.
+# These are the stated relative distances (see ``Curve.relative``), as exponents of ten.
 RELATIVE: dict[Mechanism, int] = {"private-goods": -9, "public-goods": -8}
 
 # The median number of rounds that a run needs to reach its tolerance, over the seeds 0 to 4.
@@ -53,8 +53,8 @@ MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("public-goods", "er", "k10"): 298,
 }
 
-# The speed-up that tuning must achieve: the maximum ratio of the rounds needed with the tuned price scale to
-# those needed with the price scale of the convergence proof.
+# Tuning the price scale must cut a run to at most this fraction of its rounds. The baseline uses the price
+# scale from the thesis' convergence proof.
 TUNED_SHARE = 1.0 / 7.0
 
 # The tail of a curve counts as straight if a linear fit to log10 of the distance has at least this R^2.

@@ -39,8 +39,8 @@ TAIL = 0.5
 
 @dataclass(frozen=True, slots=True)
 class AgreedParameters:
-    """The damping xi and price scale delta that the agents of one graph chose by the procedure of the
-    convergence proof.
+    """The damping factor xi and the price scale delta that the agents agreed on for one graph. They follow
+    the procedure in the thesis' convergence proof.
     """
 
     mechanism: Mechanism
@@ -232,8 +232,8 @@ def _until(curve: Curve) -> str:
 
 
 def relative(curves: Curves, mechanism: Mechanism) -> Line:
-    """Check that the relative distance from the equilibrium, when a run reaches its tolerance, has the order
-    of magnitude that the thesis states.
+    """Check the thesis' claim about the relative distance from the equilibrium when a run reaches its
+    tolerance. Only the order of magnitude must match.
     """
     power = published.RELATIVE[mechanism]
     ours = [
@@ -282,8 +282,10 @@ def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamic
 
 
 def tuned(curves: Curves) -> Line:
-    """Check that the tuned price scale needs at most a seventh of the rounds that the convergence proof's
-    price scale needs. The runs use private goods, the tree and Cournot dynamics.
+    """Check that tuning the price scale cuts the number of rounds at least sevenfold.
+
+    The baseline is the price scale from the convergence proof. The runs use private goods, the tree and
+    Cournot dynamics.
     """
     claim = "private, tree: tuned / proof"
     expected = "at most 1/7"
