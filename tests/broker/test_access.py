@@ -30,7 +30,8 @@ def test_agent_speaks_as_itself_and_hears_its_neighbours():
         "r/b/status",
         *("r/a/say", "r/a/status", "r/a/to/b"),
         *("r/c/say", "r/c/status", "r/c/to/b"),
-        # The link is one-way, so b receives d's acknowledgements but not its broadcasts.
+        # Agent d listens to b, but b does not listen to d. So b receives d's acknowledgements but not its
+        # broadcasts.
         *("r/d/status", "r/d/to/b"),
     }
 

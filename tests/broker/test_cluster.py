@@ -63,7 +63,8 @@ async def test_neighbours_hear_each_other_across_servers_and_strangers_do_not(gr
             await client.transport.open(WAIT)
         await b.transport.subscribe([topics.say(RUN, "a"), topics.say(RUN, "c")], WAIT)
         with pytest.raises(BrokerError):
-            await c.transport.subscribe([topics.say(RUN, "a")], WAIT)  # c does not listen to a
+            # the broker refuses, because c has no link from a
+            await c.transport.subscribe([topics.say(RUN, "a")], WAIT)
         # Retry, because a subscription reaches the other servers only after it is acknowledged.
         while not b.received:
             a.transport.publish(topics.say(RUN, "b"), b"as b")

@@ -328,8 +328,9 @@ def test_a_flood_on_one_connection_leaves_the_loop_to_everything_else(library, l
                 counting.cancel()
                 await flooded.close()
                 await other.close()
-        # One event loop iteration may dispatch two batches of TURN messages: those left from one socket read,
-        # and the first of the next read.
+        # A burst of messages must not block the event loop, so the transport delivers them in batches of at
+        # most TURN. Two batches can fall in one loop iteration: the last of one socket read and the first of
+        # the next.
         assert max(heard_in.values()) <= 2 * TURN
 
     with asyncio.Runner(loop_factory=factory) as runner:

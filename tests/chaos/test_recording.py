@@ -25,8 +25,8 @@ BACK = "recovery.restart=true"
 
 
 def rows(directory: Path, epoch: int = 0) -> dict[tuple[str, int, str], float]:
-    """Return a run's recorded measurements, keyed by (agent, round, name). Only those from the given attempt
-    at the computation (``epoch``) are included.
+    """Return a run's recorded measurements from one epoch, keyed by (agent, round, name). A new epoch begins
+    whenever the agents restart the computation.
     """
     got = record.read(directory)
     columns = zip(got.agent, got.round, got.name, got.value, got.epoch, strict=True)

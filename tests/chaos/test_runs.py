@@ -99,8 +99,8 @@ async def test_lost_late_repeated_and_cut_messages_do_not_change_the_answer(spy:
     )
     assert told == await undisturbed(RING, tmp_path)
     counts = made[0].proxy.counts
-    # Expect a lost fraction below the configured loss rate, because the total includes packets to the broker,
-    # which are never dropped.
+    # The fault proxy counts packets in both directions, but never drops those going to the broker. The
+    # measured loss rate is therefore below the configured one.
     assert 0.1 < counts["lost"] / (counts["lost"] + counts["passed"]) < 0.3
     assert counts["repeated"]
     assert counts["delayed"]

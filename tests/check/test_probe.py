@@ -60,8 +60,8 @@ LEAKS = {
 async def test_whatever_a_broker_lets_by_is_named(ring, leak):
     more, complaint = LEAKS[leak]
     if leak == "reads what is private":
-        # Leak the direct messages from a03 to a02. Leaking those of a01 would show nothing: the probe sends
-        # them only to a01's alphabetically first neighbour, a00, which may read them anyway.
+        # Let agent a00 eavesdrop on direct messages from a03 to a02. Eavesdropping on a01 would show nothing:
+        # the probe makes a01 send only to its alphabetically first neighbour, which is a00 itself.
         more = {"subscribe": (topics.to(RUN, "a03", "a02"),)}
 
     def leaky(grant):

@@ -84,8 +84,10 @@ def softest(evidence):
 
 
 def test_a_trade_at_the_market_price_fails_efficiency(main_job):
-    """Test that the efficiency check detects a small forged trade between two agents. The trade keeps the
-    total allocation and changes payoffs only to second order, so the feasibility and deviation checks pass.
+    """Test that the efficiency check detects a small forged trade between two agents.
+
+    The feasibility check still passes, because the total allocation is unchanged. The check for profitable
+    deviations also passes, because payoffs change only to second order.
     """
     one, other = softest(gather(main_job))
 
@@ -101,9 +103,9 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
     def repeat_wrongly(accounts):
-        # Falsify a proxy (an estimate of another agent's demand) in the message of a30, a leaf of the
-        # tree. No shortest path uses a leaf's proxies, so the error affects only a30's own tax,
-        # quadratically.
+        # Each agent's message relays the other agents' demands. Falsify one such demand in the message of
+        # a30. No agent relies on it, because a30 is a leaf of the tree. The error therefore changes only
+        # a30's own tax, by a quadratic penalty.
         accounts["a30"]["result"]["message"][1][0] += 2e-5
 
     tampering.accounts(main_job, repeat_wrongly)

@@ -147,8 +147,8 @@ async def reaches_the_recorder_only(emptied, speaker, topic, asked):
         await spy.transport.subscribe([asked, own])
         speaking.transport.publish(topic, b"secret")
         await witness.until_heard(topic, b"secret")
-        # The broker has routed the secret message by now. If it leaked a copy to the spy, that copy arrives
-        # before the marker message sent here.
+        # Send a marker message to the eavesdropping client, and wait for it. The broker has already routed
+        # the secret message, so any leaked copy would arrive before the marker.
         spy.transport.publish(own, b"mark")
         await spy.until_heard(own, b"mark")
         assert topic not in spy.heard

@@ -46,8 +46,8 @@ def until(condition):
 
 
 def witness(deployment):
-    """Return an MQTT client with the recorder's credentials, which permit reading all topics. This run
-    records no telemetry, so no other client uses them.
+    """Return an MQTT client that may read all topics. It borrows the recorder's credentials, which are free
+    because this run records no telemetry.
     """
     return Someone(address_of(deployment, "recorder", "recorder"))
 
@@ -86,8 +86,8 @@ async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
         will = topics.status(deployment.project.run, "a01")
         await reader.transport.subscribe([will])
         agent.kill()
-        # Wait until this client receives the killed agent's MQTT last will. By then the broker has also sent
-        # the will to the recorder, because it delivers in subscription order.
+        # Make sure that the recorder has been told of the agent's death, by waiting for the agent's MQTT last
+        # will here. The recorder subscribed before this client, so the broker sends to it first.
         await reader.until(lambda: will in reader.heard and status.read(reader.heard[will]).state == DOWN)
     recorder = deployment.processes["recorder"]
     recorder.send_signal(signal.SIGTERM)

@@ -229,8 +229,8 @@ def test_hosts_get_the_parts_of_their_own_agents_and_few_edges_cross(compose):
         [entry["part"]["agent"] for entry in secret(project, f"host-{k}.json")["agents"]] for k in range(2)
     ]
     assert sorted(map(len, carried)) == [3, 4]
-    # One container gets exactly one of the root agent's two subtrees, so only one edge of the graph crosses
-    # between the two containers.
+    # The tree of agents must be split so that only one edge crosses between the two containers. One container
+    # therefore holds exactly the root's left or right subtree.
     assert ["a01", "a03", "a04"] in carried or ["a02", "a05", "a06"] in carried
     users = {e["access"]["user"] for k in range(2) for e in secret(project, f"host-{k}.json")["agents"]}
     assert users == {f"agent-a0{k}" for k in range(7)}

@@ -34,7 +34,8 @@ def check_mass(net, x):
     """
     for i, say in net.says.items():
         y, z, *_, links = say.snapshot
-        # The tolerance allows one rounding error per tick in each of the four running sums kept for a link.
+        # Rounding errors accumulate: an agent keeps four running sums per link, and each may gain one error
+        # per step. The tolerance therefore grows with the number of steps.
         largest = 1.0 + max((abs(v) for _, *sums in links for v in sums), default=0.0)
         rounding = 2.0**-52 * largest * (1 + net.ticks)
         assert y + math.fsum(s - rs for _, s, _, rs, _ in links) == pytest.approx(x[i], abs=rounding)
@@ -107,8 +108,10 @@ def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
 
 
 def test_plain_reset_of_the_readers_sums_would_be_noticed():
-    """Check that these tests can fail: an agent that restarts with its numerator y, but forgets the running
-    sums that it has sent, must cause a wrong mean.
+    """Test that ratio consensus gives a wrong mean if an agent restarts with only part of its state. This
+    shows that the other tests can fail.
+
+    The agent keeps the numerator y of its estimate, but forgets the totals that it has sent.
     """
     hears = network("er")
     x = inputs(hears, 3)
@@ -177,7 +180,9 @@ def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
 def test_an_estimate_whose_weight_is_not_positive_is_vetoed():
     g = ratio(1.0, ["b"])
     next(g)
-    say = g.send(Heard({"b": (-3.0, -2.0)}))  # a restarted neighbour takes back its earlier shares
+    # Neighbour b takes back what it sent before a restart. This makes the denominator of the agent's estimate
+    # negative.
+    say = g.send(Heard({"b": (-3.0, -2.0)}))
     assert say.report == VETO
     assert say.record["estimate"] == 1.0  # the previous estimate is kept
 
@@ -197,8 +202,9 @@ def test_a_private_part_that_cannot_be_read_is_as_good_as_lost(told):
 
 
 def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
-    """Test that the two agents of a link hold opposite flows. Agents step one at a time and receive all
-    earlier messages, so no message is in flight.
+    """Test that, in flow updating, the flow from agent i to j is the negative of the flow from j to i.
+
+    This requires that no message is in flight, so agents step one at a time and receive all earlier messages.
     """
     hears = network("er")
     x = inputs(hears, 7)

@@ -50,8 +50,8 @@ def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, 
             assert part.agents == len(theirs)
             assert part.total == tuple(math.fsum(own[r][k] for r in theirs) for k in range(2))
             values = sorted((own[r][4] for r in theirs), reverse=True)
-            # A subtree's list of largest values must include those of its values that rank among the largest
-            # overall. It may include more of the subtree's values.
+            # Each subtree reports a list of its largest values. If one of its values ranks among the largest
+            # in the whole network, it must be in that list. Its other values are optional.
             assert set(part.largest[0]) <= set(values)
             assert all(v in part.largest[0] for v in values if v > got.largest[0][-1])
     assert len(set(log.left.values())) == 1
@@ -105,8 +105,10 @@ def test_accounts_of_another_form_are_not_accepted():
 
 
 def stopping(graph, scripts, slack=0):
-    """Run the ``tree_counters`` stopping rule with a scripted sequence of convergence flags for each agent.
-    Return the round in which the agents stop, and the tree depth given to the rule.
+    """Run the ``tree_counters`` stopping rule, and return (round in which the agents stop, tree depth that
+    the rule assumed).
+
+    ``scripts`` says, for each agent and round, whether the agent claims to have converged.
     """
     trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results
 

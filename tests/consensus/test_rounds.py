@@ -29,8 +29,10 @@ BY_NUMPY = ("minimum", "ratio", "flow")
 
 
 def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
-    """Return the test cases for these consensus algorithms that are cheap enough to run. A case's cost is its
-    expected number of rounds times a factor for the graph's size, and must not exceed ``within``.
+    """Return the cheap test cases for the consensus algorithms named in ``primitives``.
+
+    A case is cheap if its expected number of rounds, times a factor for the graph's size, is at most
+    ``within``.
     """
     sizes = {"ring": 3, "grid": 33}
     return [
@@ -75,8 +77,8 @@ def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
     # Draw the most samples for minimum consensus, whose round count varies most and is cheapest to simulate.
     draws = 400 if primitive == "minimum" else 50 if expected < 200 else 10
     mean, low, high = interval(primitive, graph, percent / 100, draws)
-    # Also pass if the expected round count lies within the samples' 95 % interval, because for small counts
-    # the 5 % tolerance is less than one round.
+    # The mean number of rounds must be within 5 % of the expected one. For short runs that is less than one
+    # round, so also accept an expected value inside the samples' 95 % interval.
     assert abs(mean / expected - 1) <= 0.05 or low <= expected <= high, (mean, low, high)
 
 

@@ -14,8 +14,8 @@ from vicinal.node.protocol import Say, lockstep
 from vicinal.runner import run
 from vicinal.topologies import bundled, load_scenario
 
-# The expected figures of each scenario: the graph's diameter, the total rounds, the rounds of the consensus
-# algorithm alone, and that algorithm's rounds until all estimates were within 1e-9 of the mean.
+# The expected results of each scenario, as (graph diameter, rounds of the whole run, consensus rounds,
+# consensus rounds until all estimates are within 1e-9 of the mean).
 PINNED = {
     "consensus-chebyshev-ring-100": (50, 602, 499, 408),
     "consensus-chebyshev-tree-31": (8, 178, 159, 146),

@@ -34,15 +34,21 @@ def agent(me, value):
 
 
 def alone(graph, values, **more):
-    """Build each agent's commit-and-reveal protocol, with all ids known in advance. With N agents, each phase
-    lasts N - 1 rounds, so that a cheater's conflicting messages reach the other agents.
+    """Build each agent's commit-and-reveal protocol, with all ids known in advance.
+
+    With N agents, each phase lasts N - 1 rounds. This gives a cheater's conflicting messages time to reach
+    the other agents.
     """
     ids, far = tuple(sorted(graph)), len(graph) - 1
     return {i: sealed(i, values[i], ids, far, drawn_secret(1, i), "run/0", **more) for i in ids}
 
 
 def tampered(graph, protocols, change):
-    """Step the protocols, replacing each message with ``change(src, dst, kind, round, said)``."""
+    """Run the agents' protocols round by round, and let the function ``change`` alter messages in transit.
+
+    ``change(src, dst, kind, round, said)`` returns the message to deliver. ``said`` maps each agent to its
+    original message of that round.
+    """
     says, round_ = {i: next(p) for i, p in protocols.items()}, 0
     while True:
         said = {i: say.body for i, say in says.items()}

@@ -1,5 +1,7 @@
-"""Test that the ``windows`` stopping rule stops all agents together and never too early, and that
-``in_rounds`` preserves this for asynchronous agents.
+"""Test that consensus agents stop together and never too early.
+
+The stopping rule ``windows`` compares all agents' estimates at regular intervals. The adapter ``in_rounds``
+must preserve its guarantees for asynchronous agents.
 """
 
 from __future__ import annotations
@@ -31,8 +33,9 @@ def diameter(graph):
 
 
 def scripted(reports):
-    """Act as a protocol that passes one value of ``reports`` per round to the stopping rule, repeating the
-    last value. Return the round, counted from 0, in which the rule stops it.
+    """Feed scripted values to a stopping rule, and return the round (from 0) in which it stops the agent.
+
+    This stub protocol passes on one value of ``reports`` per round, and then repeats the last one.
     """
     k = 0
     while True:
@@ -63,8 +66,8 @@ def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph
         values = [at(script, t) for script in scripts.values()]
         return VETO not in values and max(values) - min(values) <= 0.5
 
-    # The stopping rule works in windows of `bound` rounds. Each window tests the estimates from the round
-    # just before it begins.
+    # The stopping rule samples the agents' estimates once every `bound` rounds. It spends the next `bound`
+    # rounds checking whether those estimates agree.
     boundaries = range(bound - 1, k + 1, bound)
     assert fine(k - bound)
     assert not any(fine(t) for t in boundaries if t < k - bound)
@@ -106,7 +109,9 @@ def test_averages_stop_within_the_tolerance_in_rounds_mode(graph, primitive, fac
 
 
 def stopped(primitive, rule, x, neighbours, d, local):
-    """Combine an asynchronous average with a stopping rule that runs in rounds."""
+    """Return one agent's protocol for asynchronous averaging, with a round-based stopping rule running
+    alongside.
+    """
 
     def side(r):
         return windows(d, 1e-7, r) if rule == "windows" else counters(d, r)

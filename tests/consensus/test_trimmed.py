@@ -72,8 +72,10 @@ def test_trim_drops_at_most_f_on_either_side_of_the_own_value():
 
 
 def brute(listens, r):
-    """Return whether the graph has two disjoint sets in which every agent has fewer than ``r`` in-neighbours
-    outside its own set. All pairs of sets are tried.
+    """Return whether the graph fails to be r-robust, by brute force.
+
+    Call a set of agents closed if each member has fewer than ``r`` in-neighbours outside it. The graph fails
+    if it has two disjoint closed sets.
     """
     agents = sorted(listens)
     sets = [set(c) for k in range(1, len(agents)) for c in itertools.combinations(agents, k)]

@@ -151,8 +151,9 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
 
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
-    """Test that the command gives no verdict if the strategy leaves the agent's messages unchanged. Agent a01
-    can reach only the link that it needs, so it cannot falsely claim to need another.
+    """Test that ``vicinal deviate`` gives no verdict on a strategy that changes no message.
+
+    Here agent a01 should falsely claim to need an extra link, but it has no other link within reach.
     """
     lie = (
         "--agent",

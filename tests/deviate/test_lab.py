@@ -50,8 +50,10 @@ def paid(payoff, strategy):
 
 
 def held(place):
-    """Run a case from ``PLACES`` with all agents honest. Return the outcome, and the deviating agent's payoff
-    as a function of its strategy while the other agents' messages stay fixed.
+    """Run the test case named ``place`` with all agents honest, and return the outcome and a payoff function.
+
+    The function gives the deviating agent's payoff from a strategy while the other agents' messages stay
+    fixed.
     """
     agent = PLACES[place][2]
     ended, found = lab.honestly(stage(place), (agent,))
@@ -87,8 +89,8 @@ def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
 
 @pytest.mark.parametrize("shift", [-1.0, 0.25, 2.0])
 def test_a_shifted_quadratic_loses_its_closed_form_against_held_prices(shift):
-    # The agent's utility for x units of the good is theta x^2 + sigma x. It deviates by adding `shift` to
-    # sigma, so at a fixed price it buys shift / (2 |theta|) units more than is optimal.
+    # The agent values x units of the good at theta x^2 + sigma x, but pretends that sigma is larger by
+    # `shift`. At a fixed price it therefore buys shift / (2 |theta|) units too many.
     (theta,) = stage("private").loaded.utilities["a02"]["theta"]
     _, of = held("private")
     lost = paid(of, build({"name": "shift", "size": shift, "seed": 0})) - paid(of, Strategy(0.0))
@@ -134,9 +136,9 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
 
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(strategy, size):
-    # With weak budget balance, an agent pays only its allocation times the price, and the other agents take
-    # prices as given. The deviating agent therefore gains exactly as much as under price iteration without a
-    # mechanism.
+    # Lying must gain exactly as much here as under plain price iteration without a mechanism. With weak
+    # budget balance the incentives are the same: the liar pays only price times allocation, and the other
+    # agents take prices as given.
     report = tried("unicast, weak", strategy, size)
     lie = next(p for p in report.points if p.size == size)
     assert lie.learning.rest

@@ -43,7 +43,8 @@ def test_a_claimed_utility_answers_as_the_quadratic_that_it_is(scale, shift, the
 
 def test_who_claims_not_to_care_demands_what_the_ridge_alone_says():
     claimed = ReportedUtility(SEEN.utility, Lie(scale=0.0))
-    # With zero claimed utility, price 3 and ridge penalty 2, the demand x maximises -3 x - x^2, so x = -1.5.
+    # The agent claims zero utility, so its demand x only minimises cost: 3 x for the price, plus x^2 for a
+    # quadratic penalty of weight 2. This gives x = -1.5.
     assert claimed.demand(np.array([3.0]), 2.0) == pytest.approx(-1.5)
     with pytest.raises(ValueError, match="scale > 0"):
         claimed.demand(np.array([3.0]))

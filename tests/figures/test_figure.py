@@ -51,7 +51,8 @@ def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind:
     figure.draw(open_runs([runs[kind]]), what, path)
     text = path.read_text()
     assert text.startswith("<?xml")
-    # Expect one panel per name or per good, plus a colour bar for a graph whose values differ.
+    # Expect one panel per requested plot, and an extra one for a second good. A drawing of the network adds a
+    # colour bar, unless all agents have the same value.
     scales = "graph" in what and kind != "exact"
     assert len(re.findall(r'id="axes_\d+"', text)) == len(what) + scales + (kind == "two-goods")
     assert not list(tmp_path.glob(".*"))

@@ -26,8 +26,8 @@ def test_the_errors_are_the_largest_deviation_over_the_largest_share(tmp_path: P
 def test_prices_are_held_against_each_agent_s_own(tmp_path: Path):
     own = {f"n{i:02d}": [4.0 - i] for i in range(4)}
     errors = deviations(recorded(tmp_path, n=4, rounds=3, rate=0.5), "price", own)
-    # Every agent's price in round k is 4 + rate^k / 2. The last agent's target price is 1, so its error is
-    # the largest.
+    # The last agent has the largest price error. Its target price is 1, while the synthetic run gives every
+    # agent the price 4 + 0.5^k / 2 in round k.
     np.testing.assert_allclose(errors.values, [3.5 / 4, 3.25 / 4, 3.125 / 4], rtol=1e-12)
 
 
@@ -75,6 +75,6 @@ def test_the_budget_is_held_against_the_taxes_of_complete_rounds_only(tmp_path: 
     writer.append(Batch("n01", ("tax",), k[:1], 1e9 + k[:1], np.array([[-1.0]])))
     writer.flush()
     balance = tax_balance(read(tmp_path))
-    # The absolute sum of the taxes, |3 - 1|, is divided by the sum of the absolute taxes, 3 + 1.
+    # The budget imbalance is |sum of taxes| / sum of |taxes|. The taxes 3 and -1 give 2 / 4.
     assert balance.values[0] == 0.5
     assert np.isnan(balance.values[1])  # n01 recorded no tax in this round

@@ -31,8 +31,8 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
     assert len(every) == len(next(iter(run.result.allocation.values())))
     for good, each in enumerate(every):
         for k, agent in enumerate(each.names):
-            # Recording ends one round before the final allocation, so allow a small difference. Only the
-            # network mechanism's values match exactly.
+            # The last plotted allocation may differ slightly from the run's result, because recording ends
+            # one round earlier. Only for the network mechanism must the two be equal.
             within = 0.0 if kind == "network" else 1e-4
             assert each.values[-1, k] == pytest.approx(run.result.allocation[agent][good], abs=within)
             assert each.targets[k] == run.result.optimal_allocation[agent][good]
@@ -159,8 +159,8 @@ def test_exact_primitives_are_drawn_by_what_their_agents_know(runs: dict[str, Pa
     known = opened(runs, "counted")
     (counts,) = called(known, "counts")
     assert counts.values[0].tolist() == [1.0] * 7
-    # Check only the first agent, because others may learn the number of agents too late to record that
-    # number.
+    # The first agent must end up counting all seven agents. The others may reach that count too late to
+    # record it.
     assert counts.values[-1, 0] == 7.0
     assert counts.targets.tolist() == [7.0] * 7
     assert (np.diff(counts.values, axis=0) >= 0).all()

@@ -30,8 +30,10 @@ DRAWN = {"rand10x8": (10, 8, 1), "rand30x20": (30, 20, 2)}
 
 
 def scenario(folder, name, rho=0.0, mechanism="trading-post", environment=None, **more):
-    """Load the bandwidth problem ``name`` as a scenario. Extra keywords go into its [mechanism] section,
-    except ``tolerance``, ``rounds`` and ``links``, which set the stopping rule and the topology.
+    """Load the bandwidth problem ``name`` as a scenario.
+
+    The keywords ``tolerance`` and ``rounds`` set the stopping rule, and ``links`` sets the topology. Other
+    extra keywords go into the scenario's [mechanism] section.
     """
     if name in DRAWN:
         agents, links, seed = DRAWN[name]

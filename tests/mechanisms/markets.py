@@ -30,7 +30,8 @@ def play(source, changes=(), seed=None):
 
 
 def tight(suppliers: int, consumers: int):
-    """Return the players of a market whose equilibrium welfare is close to the proved lower bound.
+    """Return the players of a nearly worst-case market: its equilibrium welfare is close to the theoretical
+    lower bound.
 
     The supply s and the price p come from the proof of that bound.
     """
@@ -70,16 +71,17 @@ def program(loaded, *, strategic):
     for i, u in own.items():
         if "valuation" in u:
             a, k = u["valuation"]["weight"], u["valuation"]["scale"]
-            # A strategic consumer adds the integral of V'(x) (1 - x/r) to the objective. Here x is its
-            # purchase, V'(x) = a/(k+x) its marginal value, and r the number of suppliers.
+            # To find the Nash equilibrium, replace a consumer's valuation V by the integral of V'(x) (1 -
+            # x/r). Here x is its purchase, V'(x) = a/(k+x) its marginal value, and r the number of suppliers.
             more = (1 + k / r) if strategic else 1.0
             worth.append(a * more * cp.log(1 + x[i] / k) - (a * x[i] / r if strategic else 0.0))
         else:
             constraints.append(x[i] <= 1)
             cost, e = u["cost"], u["cost"].get("exponent", 2.0)
             c = cost.get("factor", cost.get("slope", 0.0) / 2)
-            # A strategic supplier's modified cost is the integral of C'(s) (1 + s/(r-1)). Here s is its
-            # supply, C'(s) = c e s^(e-1) its marginal cost, and r the number of suppliers.
+            # To find the Nash equilibrium, replace a supplier's cost C by the integral of C'(s) (1 +
+            # s/(r-1)). Here s is its supply, C'(s) = c e s^(e-1) its marginal cost, and r the number of
+            # suppliers.
             extra = c * e / (e + 1) / (r - 1) * cp.power(x[i], e + 1) if strategic else 0.0
             worth.append(-c * cp.power(x[i], e) - extra)
     clears = sum(x[i] if "valuation" in own[i] else -x[i] for i in own) == 0

@@ -107,8 +107,8 @@ def test_a_voter_beside_an_indifferent_one_buys_one_token_of_divergence():
     result = judged(*play("alternatives", [[0, 5, 0], [1, 1, 1]]))
     lottery = np.array(result.allocation["a01"])
     assert lottery.argmax() == 1
-    # With the regularisation weight beta = 1, spending one token moves the lottery away from the uniform
-    # distribution by a KL divergence of 1.
+    # The only voter with a preference spends one token. With the regularisation weight beta = 1, that buys a
+    # lottery whose KL divergence from the uniform lottery is 1.
     assert lottery @ np.log(3 * lottery) == pytest.approx(1.0, abs=0.01)
     assert result.spent["a01"] == pytest.approx(0.0, abs=1e-9)
     assert result.passed

@@ -104,7 +104,8 @@ def test_a_table_that_is_no_equilibrium_of_the_game_is_not_believed():
     told = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
-    # Agent a computes the equilibrium for all agents, so give it the wrong game.
+    # Make agent a distribute a wrong equilibrium: it solves the game for all agents, and gets the wrong costs
+    # here.
     told["a"] = replace(told["a"], contract=other)
     with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ away from those of the prescriptions"):
         played({i: told[i] for i in ("w", "b", "a")})
@@ -161,8 +162,11 @@ def test_bundled_scenarios_keep_their_promises(name, tmp_path):
 
 
 def test_an_endless_game_gets_no_tick_for_a_gain_between_grid_points(tmp_path):
-    """Test that the best-deviation check is reported as not applicable if play reaches beliefs between the
-    solver's grid points. This happens with a discount factor of 0.95 and a prior of 0.5.
+    """Test that the check for profitable deviations reports "not applicable" for beliefs that the solver did
+    not cover.
+
+    The solver works on a grid of beliefs. With a discount factor of 0.95 and a prior of 0.5, play reaches
+    beliefs between the grid points.
     """
     even = ["environment.prior=[0.5, 0.5]", "environment.priors={}"]
     found = run(

@@ -17,8 +17,9 @@ def test_game_refused_under_keep_is_solved_at_every_grid_point():
     )
     assert kept.verify().residual > 0.01
     assert solved.verify().residual < 1e-9
-    # Check independently that no agent gains by deviating, using the belief updates of actual play. Start
-    # from the belief at which the solver found no equilibrium with unexpected="keep".
+    # Take the belief at which the solver failed with unexpected="keep", and play the unexpected="solved"
+    # equilibrium from there. Check independently of the solver that no agent gains by deviating, with beliefs
+    # updated as in a real run.
     book = replace(solved, game=replace(game, prior=kept.verify().at))
     tree = reach.reach(book)
     (root,), following = tree.stages

@@ -50,7 +50,8 @@ def room(setting, beliefs=TEN, agents=100):
     ("eps", "printed"), [(0.0, "13.6628"), (0.025, "4.4119"), (0.1, "0.8713"), (0.19, "0.0483")]
 )
 def test_what_incentives_leave_free_is_as_printed(eps, printed):
-    # The published figure is the total slack of both types' incentive constraints; each type has half.
+    # ``room`` gives the slack in one type's incentive constraint. Double it, because the published number is
+    # the sum over both types.
     assert f"{2 * room(GRID.at(eps)):.4f}" == printed
 
 
@@ -159,8 +160,8 @@ CORN = {
 
 @pytest.mark.parametrize(("agents", "types"), CORN)
 def test_balance_costs_no_room_where_types_are_independent(agents, types):
-    """Test that a closed form and a linear program both give the published margin by which truthful reports
-    beat lies under budget-balanced taxes.
+    """Test how much better truthful reporting pays than lying under budget-balanced taxes. A closed form and
+    a linear program must both give the published margin.
     """
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), CORN[agents, types], strict=True):
@@ -171,8 +172,9 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
 
 
 def joint(agents, prior):
-    """Return a sharing game with the valuation "corn", the fairness weight 0.05 and the types 1 and 3. All
-    agents have the same ``prior`` over type profiles.
+    """Return a fair-sharing game in which all agents have the same ``prior`` over type profiles.
+
+    The types are 1 and 3, the fairness weight is 0.05, and the valuation function is the one named "corn".
     """
     game = profiles(SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), agents)
     common = dict(zip(game.profiles, prior, strict=True))

@@ -66,8 +66,9 @@ def test_no_solver_finds_a_fairer_allocation(setting, data):
 @LAWS
 @given(setting=drawn(kinds=st.just(2)), agents=st.integers(1, 8), data=st.data())
 def test_what_truth_gains_is_what_the_planner_loses_by_a_lie(setting, agents, data):
-    """Test that a misreport never improves the planner's objective. Also test the identity from section 5.3
-    of the thesis that relates the planner's loss to the slack Delta of the incentive constraints.
+    """Test that a misreport never improves the planner's objective, and that the loss satisfies the identity
+    below (thesis section 5.3). Delta is the slack in the incentive constraints of the high and low types, H
+    and L.
 
     Delta = K(H, L) + K(L, H) + eps (f(A_HH) + f(A_LL) - f(A_HL) - f(A_LH)), where K is the loss in the
     objective from a misreport, A holds the valuations, and f(z) = z^2.

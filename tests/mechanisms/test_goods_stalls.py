@@ -9,8 +9,8 @@ from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
 TRIANGLE = ('topology={generator="complete", agents=3}', "utilities={theta=-1.0}")
-# These settings ask for a tolerance below rounding error. Shares are near 333,333 while the numbers in
-# messages are near 1, so messages inherit errors far larger than their own precision.
+# These settings make a run stall, because rounding errors exceed the requested tolerance. The numbers in
+# messages are near 1, but they inherit the much larger rounding errors of shares near 333,333.
 BELOW_ROUNDING = (
     "environment.capacities=[1e6]",
     "utilities.sigma={uniform=[666666.0, 666667.0]}",

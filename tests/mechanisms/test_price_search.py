@@ -93,7 +93,8 @@ def test_the_search_ends_at_the_outcome_of_best_response(name, tmp_path):
 @pytest.mark.parametrize("name", ["dispatch", "interior"])
 def test_single_agents_and_blocks_give_the_same_bits(name, summary, tmp_path):
     problem = scenario(*KNOWN[name][0], **KNOWN[name][1], summary=summary)
-    # Stop the "interior" case early, so that the comparison covers taxes with nonzero penalty terms.
+    # Stop one case before it converges. The penalty terms in its taxes are then nonzero, so the test compares
+    # them too.
     limit = ["stopping.max_rounds=2"] if name == "interior" else []
     block, single = (play(problem, tmp_path / how, limit, how) for how in ("lockstep", "virtual"))
     assert (block.allocation, block.taxes, block.rounds) == (single.allocation, single.taxes, single.rounds)

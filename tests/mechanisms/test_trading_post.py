@@ -122,8 +122,8 @@ def test_most_is_the_supply_where_nobody_else_bids():
 
 # -- protocol runs ---------------------------------------------------------------------------------------
 
-# Each case is (problem, rho, mechanism options, rounds). The last entry counts the rounds until all amounts
-# are within 1e-6 of the optimum, starting from random opening bids with seed 7.
+# Expected convergence times, as (problem, exponent rho of the welfare function, mechanism options, rounds). A
+# run starts from random bids with seed 7, and has converged once all amounts are within 1e-6 of the optimum.
 TABLE = [
     ("line3", -10.0, {}, 16),
     ("slack3", 0.5, {}, 22),

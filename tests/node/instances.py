@@ -51,8 +51,9 @@ def erdos_renyi(n: int, p: float, seed: int) -> nx.DiGraph:
 
 
 def one_way_ring(n: int, chords: tuple[tuple[int, int], ...] = ()) -> nx.DiGraph:
-    """Return a directed ring with optional shortcut edges. An agent's message may need several hops to reach
-    the agents that it listens to, which never happens on an undirected graph.
+    """Return a directed ring with optional shortcut edges.
+
+    Unlike on an undirected graph, a reply to a neighbour may need several hops.
     """
     graph = nx.DiGraph([(i, (i + 1) % n) for i in range(n)])
     graph.add_edges_from(chords)

@@ -14,8 +14,8 @@ from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.node.utilities import build
 
-# The rounding tolerance for a sum of up to 8 relayed demands, each multiplied by at most 4 to undo its
-# damping.
+# The tolerance for rounding errors in a sum of up to 8 demands. Demands are scaled down as agents relay them,
+# and scaling them back multiplies each error by at most 4.
 ROUNDING = 1e-13
 XI = 0.875
 CAPACITIES = [5.0, -3.0, 2.0]
@@ -34,8 +34,8 @@ class Setting:
         self.c = CAPACITIES[:goods] if kind == "private" else [0.0] * goods
         self.routes, self.hears = routes(graph), hears(graph)
         if kind == "private":
-            # Choose a price scale at which best response contracts. It must exceed half the number of agents
-            # times the largest inverse curvature of any utility.
+            # Choose the mechanism's price scale delta so that the best-response map is a contraction. For n
+            # agents this requires delta > n * a / 2, where a is the largest inverse curvature of any utility.
             largest = float((-1 / (2 * self.utilities.theta)).max()) if separable else 2.0
             self.delta = 1.02 * n * largest / 2
             self.contracts = {

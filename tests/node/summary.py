@@ -154,8 +154,10 @@ class Literal:
     # -- the norm ------------------------------------------------------------------------------------------
 
     def norm_weights(self, i, kappa):
-        """Return the weights that the weighted maximum norm gives to agent i's demand, its subtree sums and
-        its copies of neighbours' demands, for a single good.
+        """Return the weights of agent i's message entries in the weighted maximum norm, for a single good.
+
+        They come in three parts: for the agent's demand, for its sums over subtrees, and for its copies of
+        neighbours' demands.
         """
         w = {r: 1.0 if self.variant == "plain" else float(self.w[r][0]) for r in self.agents}
         d = nx.single_source_shortest_path_length(self.tree, i)

@@ -459,8 +459,8 @@ def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     # The agent must not take its own status from the earlier launch for another agent with the same id.
     wire.agent.receive_status("b", own)
     stale = status.sealed(wire.digest, "one")
-    # A status from an earlier launch is dropped without an error even if its rules differ, because the agent
-    # checks the launch id first.
+    # This status message is left over from an earlier launch that had other mechanism rules. The agent must
+    # drop it because of its launch id, before the different rules can cause an error.
     wire.agent.receive_status("a", wire.status("theirs", "up", stale))
     assert wire.agent.rejected == {"foreign-run": 2}
     assert not wire.agent.neighbours.greeted

@@ -61,7 +61,8 @@ def test_everybody_agrees_on_the_true_bound_of_a_public_good(name, mode):
         float(literal_row(route, Fraction(first.xi), Fraction(first.delta), own[i]))
         for i, route in routes(graph).items()
     ]
-    # The agreed contraction bound must be at least the Jacobian row sums for the agents' actual utilities.
+    # The agents agreed on a bound for the contraction factor of best response. Check it against the
+    # Jacobian's row sums, computed from their actual utilities.
     assert max(first.xi, *rows) <= first.bound * (1 + 1e-12)
     if mode == "tuned":
         assert first.delta == public_contraction.tuned_delta(n, float(max(own.values())))
@@ -132,7 +133,8 @@ def test_with_unguaranteed_the_same_agents_play_and_know_that_nothing_is_proved(
     assert not first.guaranteed
     assert first.bound >= 1
     assert first.norm == BLOCK_NORM
-    # No damping xi gives a contraction here, so the agents choose the one that suits separable utilities.
+    # Here best response is not a contraction for any xi, the factor that damps relayed demands. The agents
+    # must fall back to the xi that would be best for separable utilities.
     network = routes(graph)
     spans = {i: private_contraction.curvature_range(utilities[i].curvature) for i in network}
     eps = min(private_contraction.best_eps(network[i], first.delta, *spans[i]) for i in network)
@@ -169,8 +171,11 @@ def test_a_xi_by_which_nothing_can_be_decoded_is_refused(xi):
 
 
 def test_no_eta_is_too_large_for_the_proof_to_end():
-    """Test that the parameter search ends even for a huge curvature bound eta. It halves 1 - xi until the
-    damping xi rounds to 1, and all agents then raise NoGuarantee in the same round.
+    """Test that the search for convergent parameters ends even if eta, the bound on the utilities' curvature,
+    is huge.
+
+    The search halves 1 - xi until the damping factor xi rounds to 1. All agents must then raise NoGuarantee
+    in the same round.
     """
     graph = tree(7)
     rules = {"mechanism": "public-goods", "parameters": "proof", "eta": 1e10}

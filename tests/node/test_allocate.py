@@ -84,8 +84,10 @@ class Simulation:
         self.y, self.q = np.zeros((n, len(capacities))), np.zeros((n, n, len(capacities)))
 
     def read(self):
-        """Return three arrays over all agents: the relayed demands that each receives, its decoded sum of the
-        others' demands, and its own demand as relayed back to it.
+        """Return what each agent learns from its neighbours' messages.
+
+        The three arrays hold, per agent, the relayed demands as received, the decoded sum of the other
+        agents' demands, and the agent's own demand as relayed back to it.
         """
         said = self.q[self.hop, self.itself[None, :]]
         z = said * self.decode[:, :, None]
@@ -130,8 +132,8 @@ class PublicSimulation(Simulation):
     def demands(self, others, own):
         n, anchor = self.n, self.delta * self.xi**2
         price = self.delta * ((n - 1) * own - others)
-        # Solve the first-order condition for the demand y_i. It is linear, because the marginal value is 2
-        # theta (y_i + others)/N + sigma.
+        # Find each agent's best demand y from its first-order condition. The condition is linear in y,
+        # because the agent's utility is quadratic: its marginal value is 2 theta (y + others)/N + sigma.
         slope = 2 * self.theta / n**2 - anchor
         return -((2 * self.theta * others / n + self.sigma - price) / n + anchor * own) / slope
 
@@ -182,13 +184,15 @@ def check(graph, utilities, contract):
         one.parameters["delta"],
     )
     assert one.diameter == simulation.diameter
-    # Recompute the stopping threshold from the tolerance. The allocation error is at most residual *
+    # An agent has converged when its residual (its distance from its best response) is below a threshold.
+    # Recompute that threshold from the tolerance, using the inequality: allocation error <= residual *
     # amplification / (1 - contraction bound).
     threshold = stopping["tolerance"] * scale * (1 - one.bound) / simulation.amplification()
     assert max(r.residual for r in results.values()) <= threshold * (1 + 1e-9)
     first = simulation.rounds_to(threshold)
-    # The agents stop 2 * diameter rounds after all have first converged. Comparing round counts exactly is
-    # safe: thresholds are at least 1e-10, a thousand times the rounding error, and no instance is borderline.
+    # The agents must stop exactly 2 * diameter rounds after all have first converged. Rounding cannot shift
+    # that round: the stopping thresholds are at least 1e-10, a thousand times the rounding error, and no test
+    # case is borderline.
     assert one.play_rounds == first + 2 * one.diameter
     x = simulation.allocation()
     for k, i in enumerate(sorted(results)):
@@ -331,8 +335,8 @@ def test_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(SMALL, utilities, rules(tolerance=1e-8, capacities=(10.0,))).results
     x, multiplier = utilities.optimum([10.0])
     for k, i in enumerate(sorted(SMALL)):
-        # At a best response the price equals the marginal value. So the price's tolerance is the share's
-        # tolerance (1e-8 * 10/7) times the largest possible curvature, eta.
+        # An agent's price equals its marginal value at a best response. The price error is therefore at most
+        # the allowed allocation error (1e-8 * 10/7) times the largest possible curvature of a utility.
         assert got[i].price[0] == pytest.approx(float(multiplier[0]), rel=0, abs=1e-6)
         # The tax is the cost of the amount above an equal share, plus squared penalties that are negligible
         # here.

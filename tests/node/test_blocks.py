@@ -88,8 +88,10 @@ GAMES = {
 
 @pytest.fixture(autouse=True)
 def arrays_of_few(monkeypatch):
-    """Lower the minimum group size for vectorised trading to 8 nodes. When three processes share 23 nodes,
-    two then use the vectorised code and one does not.
+    """Make the trading post use its vectorised code for as few as 8 nodes per process.
+
+    A test with 23 nodes in three processes then mixes both implementations: two processes are vectorised and
+    one is not.
     """
     monkeypatch.setattr("vicinal.mechanisms.trading.arrays.block.FEWEST", 8)
 
@@ -131,8 +133,10 @@ def test_arrays_over_all_agents_say_measure_and_return_the_bits_of_agents_one_by
 
 
 def hosts_of(parts, shares, there=None):
-    """Return the protocol and in-neighbours of each host, a process that runs one group of agents from
-    ``shares``. If ``there`` is given, hosts that it does not list have already left.
+    """Build one host (a process that runs several agents) per group of agents in ``shares``. Return the
+    hosts' protocols and in-neighbours.
+
+    ``there`` lists the hosts that have not left the run, by default all.
     """
     names = [f"host-{k}" for k in range(len(shares))]
     home = {i: name for name, share in zip(names, shares, strict=True) for i in share}

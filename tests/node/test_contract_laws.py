@@ -69,8 +69,8 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
             down[at] -= 1024.0
             width = EXACT(up[at]) - EXACT(down[at])
             slope = setting.exact.utility_of(i, up, profile) - setting.exact.utility_of(i, down, profile)
-            # The tolerance is the payoff's curvature (at most 27) times the rounding error of message entries
-            # near 1e4.
+            # The payoff's slope must be zero up to rounding. Message entries are near 1e4, and the payoff's
+            # curvature multiplies their rounding error by at most 27.
             assert abs(float(slope / width)) <= 1e-9
 
 
@@ -145,7 +145,8 @@ def test_nobody_gains_by_600_random_deviations_from_the_nash_message(setting):
         steps = np.array(list(deviations(nash[i].shape, 600, seed=k)))
         at_rest = setting.many(i, nash[i][None], nash)[0]
         assert at_rest == pytest.approx(setting.literal.utility(i, profile), rel=1e-12)
-        # Allow for rounding in the Nash message and in the terms v_i and t_i of the payoff.
+        # A deviation may appear to gain slightly, because the equilibrium message, the utility and the tax
+        # are all rounded.
         slack = 1e-13 * (abs(at_rest) + size**2)
         assert (setting.many(i, nash[i] + steps, nash) < at_rest + slack).all()
 

@@ -66,8 +66,10 @@ class Joint:
 
 
 def literal_rows(graph, xi, delta, a):
-    """Return, for each agent, the expected values of ``weight_sum`` and ``row_sum`` as exact fractions. ``a``
-    is the inverse curvature of the agent's utility.
+    """Compute exact reference values for each agent's terms of the contraction bound.
+
+    The result holds the expected ``weight_sum`` and ``row_sum`` as fractions. ``a`` is the inverse curvature
+    of the agent's utility.
     """
     xi, delta, a = Fraction(xi), Fraction(delta), Fraction(a)
     n, result = len(graph), {}
@@ -155,8 +157,8 @@ def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(na
         trajectories.append(np.array(trajectory))
     size = np.abs(trajectories[0]).max()
     for other in trajectories[1:]:
-        # Allow for the rounding errors of forty rounds. Undoing the damping of relayed demands at most
-        # doubles each.
+        # The trajectories must agree up to forty rounds of rounding errors. Scaling the relayed demands back
+        # to their undamped size at most doubles each error.
         np.testing.assert_allclose(other, trajectories[0], rtol=0, atol=1e-12 * size)
 
 
@@ -168,8 +170,8 @@ def test_weights_and_rows_are_the_exact_ones(graph, eps, a, delta):
     for i, route in routes(graph).items():
         s, row = exact[i]
         assert weight_sum(route, eps) == pytest.approx(float(s), rel=1e-12)
-        # ``excess`` is a tiny difference of large numbers, so it meets this relative tolerance only if it is
-        # computed without cancellation.
+        # ``excess`` equals ``weight_sum`` minus (n - 1), which can be tiny. The tight relative tolerance
+        # catches an implementation that loses digits by subtracting the two.
         assert excess(route, eps) == pytest.approx(float(s - (n - 1)), rel=1e-10)
         assert row_sum(route, eps, delta, a) == pytest.approx(float(row), rel=1e-12)
 
@@ -213,8 +215,8 @@ def test_at_the_best_eps_the_bound_is_xi_and_no_other_eps_gives_less(graph, a):
     def bound(e):
         return max(1 - e, *(row_bound(route, e, delta, low, high) for route in network))
 
-    # The contraction bound is 1 - eps, and eps determines the speed of convergence. So the tolerance is
-    # relative to eps.
+    # The contraction bound must equal 1 - eps. Use a tolerance relative to eps, because this small gap below
+    # 1 determines the speed of convergence.
     assert bound(eps) == pytest.approx(1 - eps, rel=0, abs=1e-9 * eps + 1e-15)
     for factor in (0.5, 0.9, 0.999, 1.001, 1.1, 2.0):
         if eps * factor < 1:
@@ -227,8 +229,8 @@ def test_no_guarantee_below_half_n_times_the_largest_curvature(graph, a, factor)
     low, high = a
     delta = factor * len(graph) * high / 2
     for route in routes(graph).values():
-        # This price scale is too small for a contraction: the Jacobian row sum exceeds 1 even without damping
-        # (eps = 0).
+        # With so small a price scale delta, no damping of relayed demands makes best response a contraction.
+        # The Jacobian's row sum exceeds 1 even in the undamped case, eps = 0.
         assert best_eps(route, delta, low, high) == 0.0
 
 

@@ -159,8 +159,8 @@ def test_a_curvature_that_leaves_its_bounds_along_a_diagonal_only_is_noticed():
 
 @pytest.mark.parametrize(("press", "seen"), [(0.8, 2.6), (-0.3, 0.4)])
 def test_a_curvature_is_looked_at_from_all_sides_even_if_the_search_takes_no_step(press, seen):
-    # The utility violates its declared curvature bounds only when both goods change together. Its curvature
-    # is 1 + 2 * press in that direction, and 1 + press for either good alone.
+    # Checking one good at a time would miss this utility's invalid curvature. Along either good it is 1 +
+    # press, within the declared bounds. Along both together it is 1 + 2 * press, outside them.
     utility = build(spec("BrokenPairKnown", 2, sigma=6.0, press=press))
     with pytest.raises(CurvatureLeft) as caught:
         utility.demand(utility.gradient(np.array([4.0, 4.0])))
@@ -207,8 +207,8 @@ def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
 @pytest.mark.parametrize("solve", ["separable", "joint"])
 @pytest.mark.parametrize("size", [1e3, 1e8, 1e15, 1e150])
 def test_numbers_too_large_for_the_promise_are_solved_to_rounding(solve, size):
-    # The gradient below has its root within 1 of size / 3. At such large values the solver can be accurate
-    # only up to rounding.
+    # The solver must find a root within 1 of size / 3. For such large roots, floating-point precision limits
+    # its accuracy.
     calls = []
 
     def gradient(x):

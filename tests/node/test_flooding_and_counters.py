@@ -191,8 +191,8 @@ def test_satisfaction_lost_after_the_announcement_does_not_reopen_the_run():
     """An agent whose residual grows again after the stop was announced still stops."""
     graph = tree(7)
     d = diameter(graph)
-    # All agents claim convergence up to round d, which is just long enough to trigger the stop (a counter
-    # reaches d + 1). They never claim it afterwards.
+    # All agents claim convergence for the first d + 1 rounds and never again, where d is the graph's
+    # diameter. That is just long enough to trigger the stopping rule.
     schedules = {i: [True] * (d + 1) + [False] * 100 for i in sorted(graph)}
     assert stops(graph, schedules, d) == (2 * d, 2 * d)
 
@@ -224,8 +224,8 @@ def test_counters_report_nothing_until_the_stop_round_and_then_that_round():
     for _ in range(4):
         say = side.send(Heard({"b": say.body}, report=True))
         reports.append(say.report)
-    # The counter reaches 2 in round 1, which schedules the stop for round 2. The stopping rule outputs that
-    # round number once round 2 is over.
+    # In round 1 the stopping rule has counted two converged rounds, so it decides to stop in round 2. It
+    # outputs None until round 2 is over, and the number 2 from then on.
     assert reports == [None, None, None, 2, 2]
 
 
@@ -383,8 +383,9 @@ def test_counters_resume_from_every_snapshot_around_the_stop():
 
 
 def test_a_latched_report_survives_a_restart():
-    """Test that a value passed once from the main protocol to the protocol that runs alongside it
-    (``Say.report``) is still delivered after a restart.
+    """Test that a restart does not lose a value passed between two protocols of the same agent.
+
+    The main protocol passes the value only once, in ``Say.report``, to the protocol that runs alongside it.
     """
     heard = []
 

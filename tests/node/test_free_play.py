@@ -162,12 +162,13 @@ def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_res
 
     assert hear() == (0.0, False)
     assert hear(a=1.0) == (0.0, False)
-    # The response 1.0 becomes the anchor, the message that later responses must stay near to count as
-    # converged.
+    # The agent keeps its best response 1.0 as a reference value. It counts as converged only while later
+    # responses stay near that value.
     assert hear(a=0.0, b=9.0) == (1.0, False)
     assert hear(a=0.1, b=9.0) == (1.05, True)
     assert hear(a=0.19, b=9.0) == (1.095, True)
-    # This response is only 0.05 from the previous one, but 0.15 from the anchor 1.0, so it is not converged.
+    # Small steps add up. This response moved only about 0.05, but is now 0.15 from the reference value 1.0,
+    # so the agent no longer counts as converged.
     assert hear(a=0.3, b=9.0) == (1.15, False)
     assert hear(a=0.2, b=9.0) == (1.1, True)
 

@@ -155,8 +155,10 @@ def test_incarnations_that_grow_without_end_cost_nothing():
 
 
 def test_whoever_was_started_again_is_not_made_to_forget_for_ever():
-    """Test that a neighbour cannot reset a restarted agent without limit. Messages from two rounds ahead make
-    the agent start the protocol again in a new epoch, but only at a limited rate.
+    """Test that a hostile neighbour can force an agent to start its computation over only at a limited rate.
+
+    The neighbour sends messages from two rounds ahead. An agent that has been restarted responds to these by
+    starting the protocol again in a new epoch.
     """
     wire = Wire()
     wire.agent = Agent(
@@ -224,8 +226,9 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     most = BURST + net.now / EVERY + 1
     for agent in honest:
         assert BURST < agent.restarts.by.total() <= most, agent.id
-        # Bound the number of protocol restarts (epochs). Each departure and return of the hostile agent
-        # causes two, and the limit leaves room for those that the other agents cause.
+        # The honest agents must restart the computation only a limited number of times. The hostile agent
+        # causes one restart when it leaves and one when it returns. The limit also allows for restarts caused
+        # by other agents.
         assert agent.epoch <= (sent[0] if storm == "newer epochs" else 4 * most)
     for agent in (net.agents["a"], net.agents["c"]):
         assert agent.rejected["epoch-storm"] > WORDS // 2

@@ -96,8 +96,8 @@ def test_spread_is_how_far_what_is_remembered_is_from_the_newest_message(name):
             "k-period": past[-3:],
             "own": past[-2:],
             "fictitious": [sum(past) / len(past)],
-            # Recover the running average that exponential dynamics remember. Their belief is the mean of that
-            # average and the newest message.
+            # Exponential dynamics remember a running average of past messages. Compute it by solving belief =
+            # (average + newest message) / 2.
             "exponential": [2 * expected_belief("exponential", past) - past[-1]],
         }[name]
         far = max(float(np.abs(m - past[-1]).max()) for m in remembered)
@@ -305,8 +305,8 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
             recorded.append({i: say.record for i, say in says.items()})
 
     got = played(graph, utilities, contract, observe)
-    # Compute the guaranteed allocation error per unit of residual. A residual at the stopping threshold
-    # guarantees the tolerance of 1e-3.
+    # The allocation error is at most a constant times the residual, an agent's distance from its best
+    # response. That constant is the tolerance (1e-3) divided by the residual at which agents stop.
     promise = 1e-3 / recorded[0]["n00"]["threshold"]
     step = max(float(np.abs(said[-1][i] - said[-2][i]).max()) for i in graph)
     residual = max(row["residual"] for row in recorded[-1].values())
@@ -349,8 +349,8 @@ def test_the_residual_is_that_of_the_message_just_said(kind, name):
 
 @pytest.mark.parametrize("name", ["k-period", "exponential", "own"])
 def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
-    """Test that an agent with a zero residual does not count as converged while its learning dynamics still
-    remember messages far from the newest ones.
+    """Test that playing a best response is not enough for an agent to count as converged. The past messages
+    that its learning dynamics remember must also be close to the newest ones.
     """
     graph = tree(7)
     route, near = routes(graph)["n01"], hears(graph)["n01"]
@@ -365,8 +365,8 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     assert max(residuals[1:]) <= 1e-12
     first = quiet.index(True)
     assert all(quiet[first:])
-    # The agent counts as converged only once the past messages that it remembers are within half of
-    # ``ConvergenceTest.reach`` of its newest message.
+    # Convergence must wait until old messages have faded from the agent's memory. Each remembered message
+    # must differ from the newest by at most half of the distance ``ConvergenceTest.reach``.
     assert first >= {"k-period": 3, "own": 2, "exponential": 10}[name]
 
 
@@ -440,8 +440,11 @@ def test_play_without_a_guarantee_that_converges_stops_and_promises_nothing():
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "public-goods"])
 def test_in_the_block_norm_single_numbers_must_be_smaller_by_the_root_of_their_number(mechanism):
-    """Test that the stopping threshold is divided by sqrt(K) when errors are Euclidean lengths over K goods.
-    K numbers of size at most r have a length of at most sqrt(K) r.
+    """Test that agents use a stricter stopping threshold when errors are measured in the Euclidean norm over
+    goods.
+
+    With K goods the threshold is divided by sqrt(K), because an error of r in each good has the norm sqrt(K)
+    r.
     """
     graph = erdos_renyi(8, 0.4, 3)
     n, rows = len(graph), []

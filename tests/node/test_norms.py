@@ -74,8 +74,10 @@ class Joint:
 
 
 def literal_row(route, xi, delta, h):
-    """Return, in exact arithmetic, the Jacobian row sum of an agent's best-response demand at the curvature
-    h. This is L_i(h) in docs/public-goods.md.
+    """Return how strongly an agent's best demand reacts to the other agents' messages, in exact arithmetic.
+
+    This is the Jacobian row sum L_i(h) of docs/public-goods.md, where h is the curvature of the agent's
+    utility.
     """
     n, g = len(route.agents), route.echo
     s = sum(1 / xi ** max(1, route.distance[r] - 1) for r in route.agents if r != route.me)
@@ -126,8 +128,9 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
         assert row <= bound * (1 + 1e-12)
         assert bound <= block * (1 + 1e-12)
         if len(route.agents) * delta >= high:
-            # With a price scale this large, both terms of the block-norm bound peak at the lowest curvature.
-            # The bound must therefore equal the Jacobian row sum at that curvature.
+            # For a large price scale delta, the flattest utility is the worst case for both terms of the
+            # contraction bound in the block norm (Euclidean over goods). The bound must then equal the
+            # Jacobian's row sum for that utility.
             lowest = public_contraction.row_sum(route, eps, delta, low)
             assert block == pytest.approx(lowest, rel=1e-12)
 
@@ -139,17 +142,18 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("kind", CONDITIONS)
 def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
-    """Test that the Jacobian attains the contraction bound in the block norm. All agents' Hessians have the
-    same smallest and largest eigenvalues, and random eigenvectors.
+    """Test that the contraction bound of best response is tight in the block norm (Euclidean over goods).
+
+    All agents' Hessians have the same smallest and largest eigenvalues, and random eigenvectors.
     """
     graph = GRAPHS[name]
     n, low, high = len(graph), 0.6, 2.4
     utilities = forms(graph, 3, goods, low, high)
     condition = CONDITIONS[kind]
     span = condition.curvature_range((np.array([low]), np.array([high])))
-    # The contraction bound has one formula for small price scales and one for large ones, so test both. For N
-    # agents they meet at highest curvature / N (public goods) or (N-1) * highest inverse curvature (private
-    # goods).
+    # Test a small and a large price scale delta, because the contraction bound uses a different formula for
+    # each. For N agents and public goods, the switch is at delta = highest curvature / N. For private goods
+    # it is at delta = (N-1) * highest inverse curvature.
     for delta in (
         (0.8 * high / n, 1.3 * high / n) if kind == "public" else (0.6 * n * span[1], 1.1 * n * span[1])
     ):
@@ -163,8 +167,11 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
 
 
 def test_sums_over_single_numbers_can_exceed_1_where_the_block_norm_is_below_1():
-    """Test that best response for non-separable goods can contract in the block norm (Euclidean over goods)
-    but not in the maximum norm. This is thesis erratum E9, and the reason for the block norm.
+    """Test that the maximum norm can fail to prove convergence for non-separable utilities (thesis erratum
+    E9).
+
+    Best response is not a contraction in that norm here, but it is one in the block norm (Euclidean over
+    goods). This is why vicinal has the block norm.
     """
     graph = GRAPHS["er"]
     n = len(graph)
@@ -357,8 +364,9 @@ def test_proof_is_the_procedure_of_the_spec_and_contracts(graph, eta):
 
 
 def test_denominators_of_the_proof_are_right_where_cancellation_would_eat_them():
-    """Test that ``proof_ratio`` is accurate at eps = 1e-12, where the terms of its denominator are as large
-    as the number of agents but sum to about 1e-12.
+    """Test that ``proof_ratio``, a quantity from the convergence proof, loses no accuracy to cancellation.
+
+    At eps = 1e-12, the terms of its denominator are as large as the number of agents but sum to about 1e-12.
     """
     route = routes(tree(31))["n30"]
     n, xi = 31, 1 - Fraction(1e-12)

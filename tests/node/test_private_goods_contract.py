@@ -41,8 +41,8 @@ def test_best_response_demands_what_the_price_asks_for(setting):
         got = setting.contracts[i].outcome(reply, setting.view(i, messages))
         k = setting.agents.index(i)
         marginal = 2 * setting.utilities.theta[k] * got.allocation + setting.utilities.sigma[k]
-        # The allocation is a difference of numbers near 1e3. The tolerance allows for its rounding error,
-        # multiplied by the largest possible curvature, eta.
+        # The marginal value must equal the price up to rounding. The allocation has the rounding error of a
+        # difference of numbers near 1e3, and the utility's curvature multiplies that error.
         np.testing.assert_allclose(marginal, got.price, rtol=0, atol=1e-9)
 
 

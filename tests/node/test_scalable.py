@@ -183,8 +183,10 @@ def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
 
 
 def test_contraction_of_the_run_is_at_most_what_is_certified():
-    """Test that, with log-cosh utilities, the largest residual never grows. Within as many rounds as the
-    tree's diameter, it must shrink by the agreed contraction bound L.
+    """Test that a run with non-quadratic (log-cosh) utilities converges at least as fast as guaranteed.
+
+    The largest residual must never grow. On a tree of diameter D, it must shrink by the agreed contraction
+    bound L every D rounds.
     """
     graph = GRAPHS["random"]
     all_parts = parts(graph, rules(tolerance=1e-9), log_cosh, 4)

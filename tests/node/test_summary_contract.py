@@ -355,7 +355,8 @@ def row_norms(net, kappa, at=None):
 def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
     graph = random_tree(8, 4)
     utilities = quadratics(graph, 6, high=3.0)
-    # Avoid the default price scale, at which the derivatives of the best-response demands would all be zero.
+    # Use a non-default price scale delta. With the default, an agent's best demand would not depend on the
+    # others' messages, so the derivatives under test would be zero.
     net = Network(graph, utilities, variant, delta=7.0)
     got = row_norms(net, kappa)
     delta, n = 7.0, len(net.agents)

@@ -21,8 +21,10 @@ def thesis(graph, seed):
 
 
 def dominated(graph, seed, share, public=False):
-    """Sample quadratic utilities in which one agent has the fraction ``share`` of the total weight. An
-    agent's weight is its curvature for a public good, and its inverse curvature for private goods.
+    """Sample quadratic utilities in which one agent dominates the others.
+
+    For a public good, that agent has the fraction ``share`` of the sum of all curvatures. For private goods,
+    it has that fraction of the sum of all inverse curvatures.
     """
     rng = np.random.default_rng(seed)
     agents = sorted(graph)

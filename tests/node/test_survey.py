@@ -139,8 +139,10 @@ def flatten(body):
 
 
 def by_maximum(me, margin=2):
-    """Discover the graph's diameter by flooding the agents' ids and the largest known eccentricity M. Return
-    M after round 2M + margin.
+    """Run one agent's part of a protocol that finds the graph's diameter.
+
+    Agents flood their ids to learn their eccentricities, and also flood the largest eccentricity M that they
+    know. An agent returns M after round 2M + margin.
     """
     known, fresh, own, largest, k = {me}, (me,), None, -1, 0
     while True:
@@ -176,8 +178,10 @@ def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
 
 
 def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
-    """Test that flooding the largest eccentricity M and stopping after round 2M + 2 finds the diameter. The
-    test covers all strongly connected digraphs of three agents and larger random graphs.
+    """Test that agents can find the diameter of a directed graph by flooding their eccentricities. Each stops
+    after round 2M + 2, where M is the largest eccentricity that it knows.
+
+    The test covers all strongly connected digraphs of three agents, and larger random graphs.
 
     The rule holds in general. If j listens to i, then ecc(j) <= ecc(i) + 1, so no eccentricity between ecc(i)
     and the diameter D is skipped. If i holds M with ecc(i) <= M < D, some agent r therefore has ecc(r) = M +

@@ -89,8 +89,10 @@ def family() -> dict[int, Process]:
 
 
 def by_role() -> dict[str, list[int]]:
-    """Return the pids of the tests' processes in ascending order, grouped by role, such as ``broker``.
-    ``vicinal.node`` processes are listed as ``fork-server`` or, if forked from it, as ``host``.
+    """Map each role, such as ``broker``, to the sorted pids of the tests' processes in that role.
+
+    Processes that run ``vicinal.node`` have two roles: the parent is the ``fork-server``, and each child that
+    it forks is a ``host``.
     """
     every = family()
     roles: dict[str, list[int]] = {}

@@ -32,8 +32,8 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 
 HUB, LEAVES = "a00", tuple(f"a0{k}" for k in range(1, 9))
-# The tests block the hub of the star graph in these two of the run's 48 rounds. The leaves then wait for it
-# in the following round.
+# The two rounds, out of 48, at which tests pause the run by blocking the star graph's central agent. The
+# other agents advance one more round and then wait for it.
 FIRST, SECOND = 20, 30
 
 
@@ -454,7 +454,8 @@ async def test_recorder_cannot_speak(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    # Blocking the hub causes these two kinds of dropped message, even without an intruder.
+    # The intruder must not have caused any dropped messages. Duplicates and rejected bodies do not count,
+    # because the test causes them itself by blocking the central agent.
     assert result.dropped.keys() <= {"duplicate", "body"}
 
 

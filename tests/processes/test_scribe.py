@@ -114,5 +114,5 @@ async def test_recorder_that_is_late_has_agents_say_again_what_it_has_not_heard(
         assert not listens.is_set()
         await listens.wait()
         await mine.stop()
-    # No agent published anything, so the only further warning is about the missing batch.
+    # Expect just one more warning: the final telemetry batch is missing, because no agent published anything.
     assert warnings == [late, "the record is incomplete: the last batch of n1 did not arrive"]

@@ -21,7 +21,7 @@ from vicinal.mechanisms.goods.reproduction.curve import Curve
 from vicinal.mechanisms.goods.reproduction.play import kept
 from vicinal.mechanisms.goods.reproduction.verdicts import AgreedParameters
 
-# The number of rounds that each seed's synthetic run takes beyond the expected median. Seed 2 is the median.
+# For each seed, the offset of its synthetic run's length from the expected median, in rounds.
 SPREAD = {0: -2, 1: -1, 2: 0, 3: 1, 4: 2}
 FIRST = {"private-goods": 1e4, "public-goods": 40.0}
 NORM = {"private-goods": 1e-3 / 2e-9, "public-goods": 1e-5 / 8e-9}
@@ -55,8 +55,9 @@ def curve(case: GoodsCase, reached: int | None, over: str = "lockstep", played: 
 
 
 def fast_enough(case: GoodsCase) -> int:
-    """Return a number of rounds to convergence that the reproduction accepts for this case. It is near the
-    expected median, or an eighth of that with tuned parameters.
+    """Return a convergence time, in rounds, that passes the comparison with the thesis for this case.
+
+    It is near the expected median. Cases with tuned parameters get an eighth of that.
     """
     rounds = published.MEDIANS[case.mechanism, case.graph, case.dynamics] + SPREAD[case.seed]
     if case.parameters == "tuned":
@@ -78,8 +79,10 @@ def curves() -> dict[GoodsCase, Curve]:
 
 
 def agreed() -> list[AgreedParameters]:
-    """Return synthetic agreed parameters that match Table 1 of the thesis. Random graphs other than that of
-    the seed ``WITNESS`` get slightly larger price scales.
+    """Return synthetic mechanism parameters (xi and delta) that match Table 1 of the thesis.
+
+    Among the random graphs, only the one with the seed ``WITNESS`` matches exactly. The others get a slightly
+    larger delta.
     """
     rows = []
     for (mechanism, graph), (eps, delta) in published.TABLE_ONE.items():

@@ -75,8 +75,9 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
 
 
 def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
-    # Multiplying all utilities by 10,000 must divide the largest valid eta by 100. The tax on unused capacity
-    # grows with (eta * price)^2, but the utilities' concavity grows only with the price.
+    # Eta weights the tax on unused capacity. The effect of that tax grows with (eta * price)^2, and must be
+    # outweighed by the utilities' concavity, which grows only with the price. Multiplying all utilities by
+    # 10,000 must therefore divide the largest valid eta by 100.
     def largest(factor: float) -> float:
         return float(
             re.search(r"at most ([0-9.e-]+),", refused(ABILENE, valued(factor), "mechanism.eta=99.0"))[1]
@@ -137,8 +138,8 @@ def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(t
     result = run(name, overrides=chosen, lockstep=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
     assert result.temptation <= 1e-9
-    # A run must fail if an agent could gain 1e-6 of its payoff by deviating, beyond the gain that is due to
-    # stopping before exact convergence.
+    # A run must fail if an agent could raise its payoff by a relative 1e-6 by deviating. ``temptation``
+    # measures this gain, excluding the part that is due to incomplete convergence.
     assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).passed
     assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).passed
 
@@ -148,8 +149,9 @@ def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the
     assert "stopping.tolerance: is 1e-30, which rounding error makes unprovable for agent a3's share" in said
     least = float(re.search(r"expected at least ([0-9.e-]+), or", said)[1])
     assert 1e-8 < least < 1e-6
-    # The agents can prove a tolerance just above the minimum that the error message gave. With
-    # ``stopping.max_rounds`` or ``stopping.rule=observed``, any tolerance is accepted.
+    # The error message names the smallest usable tolerance. Check that the agents can prove their result
+    # accurate to a slightly larger one. The minimum does not apply with ``stopping.max_rounds`` or
+    # ``stopping.rule=observed``.
     found = run(
         "network-corn-5", overrides=(f"stopping.tolerance={1.5 * least}", "record.every=0"), virtual=True
     )

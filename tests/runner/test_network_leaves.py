@@ -79,8 +79,9 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
     apart = run(
         path, overrides=[leaves(("h", 0.3)), "defaults=1"], out=tmp_path / "apart", plot=False, virtual=True
     )
-    # Agent c is now the only user of the link "across", whose capacity could be binding. The connected
-    # component of c therefore gets no result.
+    # After h leaves, agent c is the only user of the link "across". The mechanism cannot price a link with
+    # one user, and cannot ignore this one because its capacity could be binding. So c and the agents
+    # connected to it get no result.
     assert [(part.agents, part.stranded is None) for part in apart.components] == [
         (("c", "d", "e", "f"), False),
         (("a", "b"), True),
@@ -124,8 +125,8 @@ def test_an_excess_in_an_epoch_before_the_last_is_seen():
 
 def test_what_a_group_takes_is_not_guessed_from_some_of_its_members():
     contracts = contracts_of(load_scenario("network-microgrid-7"))
-    # The three agents get the same allocation, and load a link of capacity 12 with the weights 0.4, 0.4 and
-    # 0.2. Of the three, only house-1 also uses the branch link.
+    # These three agents share a public good, so they get the same allocation. They load a link of capacity 12
+    # with the weights 0.4, 0.4 and 0.2. Only house-1 also uses the link named "branch".
     three = [("bakery", 0, 1, 20.0), ("house-1", 0, 1, 20.0), ("house-2", 0, 1, 20.0)]
     assert overshoot_of(rows(*three), contracts, (0,)) == pytest.approx(20.0 / 7.0 - 1.0)
     assert overshoot_of(rows(*three[:2]), contracts, (0,)) == 0.0

@@ -148,8 +148,8 @@ def test_processes_over_a_broker_come_to_the_bits_of_the_virtual_run(tmp_path):
 
 
 def test_an_exact_result_that_rounding_keeps_from_being_proved_is_no_broken_promise(tmp_path):
-    # The utilities of agents b and d are flat at half of link m's capacity: small changes in their shares do
-    # not alter the float64 values.
+    # Rounding keeps agents b and d from proving that their shares are accurate. Each gets half of link m,
+    # where its utility is so flat that nearby shares have the same float64 value.
     path = tmp_path / "flat.toml"
     path.write_text(
         """

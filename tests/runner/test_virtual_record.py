@@ -21,8 +21,10 @@ PRIVATE = {f"a{k}": {"x": float(k)} for k in range(6)}
 
 
 def average(part: Any, resume: Any = None) -> Any:
-    """Return the ratio consensus protocol without a wrapper. Unlike a sequence of protocols, it provides its
-    own state snapshots for crash recovery.
+    """Return an agent's protocol for averaging by ratio consensus.
+
+    It runs on its own, and not in a sequence of protocols, so that crash recovery can use its state
+    snapshots.
     """
     return ratio(part.utility["x"], part.hears, max_rounds=200, resume=resume)
 

@@ -489,9 +489,9 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
 
 
 def test_the_two_mistakes_that_are_none():
-    # Two entries of MISTAKES are valid scenarios. In the first, agents outside the multicast group count as
-    # separate groups. In the second, five agents per constraint suffice to balance the budget off the
-    # equilibrium.
+    # Two cases in the table MISTAKES only look like errors. A single multicast group is valid, because each
+    # agent outside it counts as another group. The second case has five agents per constraint, which is
+    # enough to balance the budget off the equilibrium.
     assert {name for name, (*_, said) in MISTAKES.items() if said is None} == {
         "one multicast group",
         "four agents a row off the equilibrium",

@@ -40,7 +40,9 @@ VALUES: dict[str, Valuation] = dict(
 
 
 def corn(**rules: Any) -> dict[str, UnicastContract]:
-    """Return five unicast agents with four valuation families on one link of capacity 4."""
+    """Return a unicast problem in which five agents share one link of capacity 4. They use four different
+    kinds of utility function.
+    """
     link = LinkConstraint("corn", 4.0, dict.fromkeys(FIVE, 1.0))
     return {i: UnicastContract(i, v, [link], **rules) for i, v in VALUES.items()}
 

@@ -70,8 +70,10 @@ def common_factor(a: np.ndarray, c: np.ndarray, y: np.ndarray) -> float:
 
 
 def unicast_rounds(contracts: Mapping[str, UnicastContract], fast: bool) -> Iterator[np.ndarray]:
-    """Yield each round's allocations under gradient price updates (PADR), computed with matrices. If
-    ``fast``, prices have momentum (FAST-PADR), but without the safeguard that halves step sizes.
+    """Simulate gradient updates of the link prices with matrices, and yield each round's allocations.
+
+    This is the algorithm PADR. If ``fast`` is true, prices have momentum as in FAST-PADR. Unlike vicinal, the
+    simulation never halves the step size when progress stalls.
     """
     a, c = matrices(contracts)
     agents = sorted(contracts)

@@ -90,8 +90,8 @@ def test_one_agent_alone_on_a_link_stays_strictly_inside():
     link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
     assert limit(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
     assert limit(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == FREE
-    # Once another agent demands anything at all, agent b may fill the link. The allocation is therefore
-    # discontinuous (erratum E5).
+    # As the only agent with a demand, b gets half of the link. With even a tiny demand from another agent, b
+    # may fill it. The allocation is therefore discontinuous (thesis erratum E5).
     assert limit(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
 
 
@@ -135,7 +135,8 @@ def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta)
     }
     found = shares(contracts, {"r": dict(zip(ids, said, strict=True))})
     total, size = checks.balance(found)
-    # Refunds cancel terms as large as (capacity * price)^2, so the tolerance scales with that size.
+    # The taxes must sum to zero up to rounding. Terms as large as (capacity * price)^2 cancel in that sum, so
+    # the tolerance scales with them.
     terms = eta * row.capacity**2 * sum(p for _, p in said) ** 2
     assert abs(total) <= 1e-12 * max(size, terms)
 
@@ -229,7 +230,8 @@ def test_a_guarded_factor_is_a_hair_below_the_exact_one():
 
 
 def test_prices_of_the_reply_are_the_best_ones():
-    # At a fixed demand, randomly changing the prices that ``reply`` chose must never raise the payoff.
+    # For a given demand, an agent must quote the prices that maximise its payoff. Check that no random change
+    # to those prices does better.
     rng = np.random.default_rng(5)
     for contracts, tables in (unicast_example(True), multicast_example(True), linear_example("everywhere")):
         for i, c in contracts.items():
@@ -261,7 +263,8 @@ def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_
         factor = contracts["c"].factor(min(limits(contracts, tables).values()))
         amounts = {i: c.allocation({n: tables[n] for n in c.channels}, factor) for i, c in contracts.items()}
         assert checks.overshoot(contracts, amounts) == 0.0
-        # Count the cases that would exceed the capacity without the rounding margin.
+        # Agents shrink their allocations slightly so that rounding cannot overload a link. Count the cases
+        # that needed this margin, to show that the test exercises it.
         mean = group.level(y)
         near += row.load({"a": mean, "b": mean, "c": y["c"]}) > capacity
     assert near > 10

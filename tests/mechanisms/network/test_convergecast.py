@@ -101,8 +101,8 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     tables, added = played(flooding), played(adding)
     assert all(r.satisfied for r in added.results.values())
     assert without_depth(tables) == without_depth(added)
-    # Agents c and d take part in constraint "one" because they are in a group with b. The constraint's totals
-    # therefore travel four hops along a - r - b - c - d, and four hops back.
+    # Summing the demands for constraint "one" takes eight rounds: four hops along a - r - b - c - d, and four
+    # back. The path includes agents c and d because they share a public good with b.
     assert {r.depth for r in added.results.values()} == {8}
     seen = set()
 
@@ -273,7 +273,7 @@ def test_two_exchanges_ride_in_the_same_messages_until_the_longer_one_is_over():
 
 
 def test_sums_of_a_row_are_those_of_its_table_without_a_rounding():
-    # Agents a1 and a3 affect this constraint only because they are in a group with a2.
+    # Agents a1 and a3 affect constraint "r2" only indirectly, by sharing a public good with a2.
     row = instances.local_goods()["a1"].rows["r2"]
     rng = np.random.default_rng(7)
     table = {j: tuple(rng.uniform(0.0, 3.0, 4).tolist()) for j in row.carriers}

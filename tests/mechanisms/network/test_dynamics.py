@@ -65,9 +65,9 @@ def test_the_proved_step_comes_to_the_optimum_and_never_farther_from_it(kind):
     takers = {i: taker(c, Dynamics("proved")) for i, c in contracts.items()}
     distances = []
     for step in itertools.islice(play(takers), 150):
-        # The weighted distance of demands x and prices p from the optimum must never increase. With step
-        # sizes tau and sigma, this Lyapunov function is
-        # |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x - x*).
+        # The demands x and prices p must never move away from the optimum (x*, p*). The distance is the
+        # Lyapunov function |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x - x*). Here tau and sigma
+        # are the step sizes, and A is the matrix of the capacity constraints.
         off = {i: t.demand - optimum.allocation[i] for i, t in takers.items()}
         parts = [off[i] ** 2 / (HOLD * t.spread) for i, t in takers.items()]
         prices = {name: price.price for t in takers.values() for name, price in t.prices.items()}
@@ -118,7 +118,8 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
         assert found == pytest.approx(x.tolist(), rel=1e-10, abs=1e-12)
 
 
-# The first seeds whose optimum gives two or more agents a share of every link, as the thesis assumes (A4).
+# The thesis assumes (A4) that at least two agents use every link at the optimum. These are the first seeds
+# that generate such a network.
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
 def test_fast_play_settles_on_random_networks(seed):
     contracts = instances.random_unicast(seed)
@@ -192,8 +193,8 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
     sums = [math.fsum(mu[i] for i in on) for on in groups.values()]
     assert max(sums) - min(sums) <= 1e-12 * (1.0 + max(sums))
 
-    # The projected prices must minimise ``cost``, the weighted squared distance plus capacity times link
-    # price. No nearby feasible prices may do better.
+    # Check that the projection is optimal: no nearby feasible prices may have a lower cost. The cost is the
+    # weighted squared distance from the unprojected prices, plus the link's capacity times its price.
     def cost(at):
         return sum((at[i] - points[i]) ** 2 / (2 * scales[i]) for i in members) + c * sum(
             at[i] for i in groups["g0"]
@@ -215,7 +216,8 @@ def test_the_safeguard_halves_a_step_that_makes_no_progress():
     assert [guard.watch(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
     assert guard.kappa == 0.5
     assert not guard.watch(0.5, 0.0)
-    # Excess demand at the level of rounding noise must not make the safeguard halve the step size.
+    # The price step is halved when the excess demand stops shrinking. That must not happen if the excess is
+    # only rounding noise.
     assert not any(guard.watch(1e-16, 1e-13) for _ in range(3 * PATIENCE))
 
 

@@ -64,8 +64,10 @@ def test_multicast_play_ends_at_an_equilibrium(rules):
 
 
 def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one_cannot():
-    """Test that the refund as printed in the thesis lets an agent gain by inflating the price that it quotes
-    for the next member of its group (erratum E1).
+    """Test that agents can exploit the multicast tax refund as printed in the thesis (erratum E1).
+
+    Each agent quotes a price for the next member of its multicast group, and can gain by inflating that
+    price.
     """
     gains = {}
     for printed in (False, True):

@@ -1,5 +1,7 @@
-"""Test the fallback to a provably convergent price rule, multiple price updates per iteration, and the
-personal price offsets of agents that share a public good.
+"""Test three features that help the prices of network mechanisms converge.
+
+Agents can fall back to a provably convergent price rule. They can update prices several times per iteration.
+Agents that share a public good can each use a personal price offset.
 """
 
 from __future__ import annotations
@@ -82,7 +84,7 @@ def _halvings(found):
 
 @pytest.mark.parametrize("kind", ["corn", "five"])
 def test_a_step_that_never_settles_is_brought_home_by_the_fallback(monkeypatch, kind):
-    # Disable the safeguard, which would halve the unstable step size kappa = 1.9.
+    # Keep the price updates unstable: stop the agents from halving the excessive step size kappa = 1.9.
     monkeypatch.setattr("vicinal.mechanisms.network.prices.row_price.PATIENCE", 10**9)
     contracts = getattr(instances, kind)()
     wild = Dynamics("fast", kappa=1.9)
@@ -140,8 +142,9 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                # With the price rule "padr", an agent stores one set of prices per pair of group members,
-                # instead of one price offset per member.
+                # For comparison, let the agents that share a public good keep prices for each pair of them,
+                # instead of one price offset each. Creating them with the price rule "padr" selects that
+                # layout.
                 takers[i] = taker(c, Dynamics("padr"))
                 takers[i].follow(Dynamics("fast"))
         late = 0

@@ -103,7 +103,8 @@ def test_those_that_are_left_play_the_scenario_without_the_others_bit_for_bit(tm
     expected = in_lockstep(written.parts("test"))
     found = in_lockstep(without(scenario.parts("test"), gone))
     assert found.results == expected.results
-    # Departures cost extra rounds: two more floods, and measuring the distances between link users again.
+    # The run takes longer if agents have left. The others must flood the network twice more, and measure the
+    # hop distances between each link's users again.
     assert found.rounds > expected.rounds
 
 
@@ -199,7 +200,7 @@ def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
 def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
     ended = in_lockstep(
         without(path_parts(tmp_path), ("e",))
-    )  # only d, which is not a member of e's link, knows that e has left
+    )  # Only agent d sees e leave, and d does not use e's link.
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
     # Agents a and b now fill link "long" alone, to within the scenario's tolerance.
     assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)

@@ -61,7 +61,9 @@ def model(seed):
 
 @pytest.fixture
 def once(monkeypatch):
-    """Cache ``minimise`` to save time, because all receivers solve the same model."""
+    """Speed up a test by caching the solver of Newton's quadratic subproblem. All agents solve the same
+    subproblem.
+    """
     known = {}
 
     def minimised(bends, links):
@@ -109,7 +111,8 @@ def test_equations_that_depend_on_each_other_are_solved_all_the_same(seed, n):
     assert matrix @ x == pytest.approx(right, abs=1e-6)
 
 
-# The seeds below 30 that satisfy assumption (A4): two groups get a positive share on every link.
+# The thesis assumes (A4) that at least two multicast groups use every link at the optimum. These are the
+# seeds below 30 that generate such a network.
 USED = (0, 3, 7, 12, 15, 20, 26, 29)
 
 

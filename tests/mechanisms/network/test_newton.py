@@ -91,8 +91,9 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     first = path.move(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
-    # Each rejected Newton step makes the next one shorter. The first rejections raise the assumed price
-    # sensitivity of agents whose demand is at a bound, and later ones double the Hessian.
+    # After a Newton step is rejected, the next one must be shorter. At first the solver shortens it by
+    # assuming that agents at a demand bound react more strongly to prices. After further rejections it
+    # doubles the Hessian, which halves the step.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
     # A price that lowers the dual function is accepted, and the next step starts from it.
@@ -114,7 +115,8 @@ def test_random_networks_are_settled_in_twenty_moves(seed):
     assert settled(contracts, instances.newton_takers(contracts), 40) <= 20
 
 
-# The seeds below 60 that satisfy assumption (A2): all optimal amounts lie strictly between their bounds.
+# The thesis assumes (A2) that all optimal amounts lie strictly between their bounds. These are the seeds
+# below 60 that generate such a problem.
 INNER = (4, 6, 11, 12, 16, 19, 21, 22, 23, 24, 38, 41, 42, 47, 48, 49, 51, 56, 57)
 
 
@@ -131,15 +133,16 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     contracts = getattr(instances, kind)()
     optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
     takers, kept = instances.newton_takers(contracts), []
-    # Add back the utility of the agents' minimum demands (0 in unicast), because agents report their surplus
-    # relative to those demands.
+    # Each agent measures its surplus relative to the utility of its minimum demand (0 in unicast). Add those
+    # utilities back, so that the dual value can be compared with the welfare.
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
     for step in itertools.islice(play(takers), 15):
         path = takers["a1"]._path
         kept.append(least + path.value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
         welfare = math.fsum(c.valuation.value(step.shares[i].allocation) for i, c in contracts.items())
-        # The extra term allows for the relative 1e-12 by which agents shrink allocations for safety.
+        # The welfare loss may slightly exceed the duality gap, because agents shrink their allocations by a
+        # relative 1e-12 to stay within capacity.
         assert optimum.welfare - welfare <= step.gap + 2e-12 * optimum.welfare
     assert all(b <= a + 1e-13 * abs(a) for a, b in itertools.pairwise(kept))
     assert kept[-1] == pytest.approx(optimum.welfare, rel=1e-9)
@@ -207,7 +210,8 @@ GOOD = (1.0, -2.0, 3.0, (("l", 1.0, 0.0), ("m", 0.0, -2.0)), False)
         (((1.0, 2.0), (("l", GOOD),)), True),
         (((1.0,), ()), False),  # a number is missing
         (((1.0, 2), ()), False),  # an int instead of a float
-        (((1.0, 2.0), (("n", GOOD),)), False),  # curvature entries for links that sort before "n"
+        # The Hessian entries sent for link "n" must not refer to links whose names sort before "n".
+        (((1.0, 2.0), (("n", GOOD),)), False),
         (((1.0, 2.0), (("l", GOOD[:3]),)), False),
         (((1.0, 2.0), (("l", (-1.0, *GOOD[1:])),)), False),  # a negative price
         (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),  # an equality's price may be negative

@@ -54,8 +54,8 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
     steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
     more = (first.steps - 1) * (first.moves - 1) * first.depth
     assert ended.rounds > first.steps * (first.depth + first.diameter) + more
-    # The result comes from the third-to-last iteration if the agents proved its accuracy, and otherwise from
-    # the second-to-last.
+    # Find the iteration that produced the result. Agents stop two iterations after it if they proved that it
+    # meets the tolerance, and one iteration after it otherwise.
     step = steps[-2 if first.satisfied else -1]
     tables, shares = settle(takers, step)
     for i, result in ended.results.items():
@@ -77,7 +77,8 @@ def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
     assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     welfare = math.fsum(contracts[i].valuation.value(r.allocation) for i, r in ended.results.items())
-    # The extra term allows for the relative 1e-12 by which agents shrink allocations for safety.
+    # The welfare loss may slightly exceed the duality gap, because agents shrink their allocations by a
+    # relative 1e-12 to stay within capacity.
     assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare
 
 
@@ -166,7 +167,7 @@ def test_a_life_made_from_a_snapshot_goes_on_with_the_same_words(name):
 
     def observe(round_, says):
         words.append({i: (s.kind, s.body, dict(s.to)) for i, s in says.items()})
-        # Snapshots are taken only in rounds in which the outermost generator yields directly.
+        # Collect state snapshots only in rounds in which no agent is inside a sub-protocol (``yield from``).
         if all(p.gi_yieldfrom is None for p in protocols.values()):
             assert all(s.snapshot is not None for s in says.values())
             snapshots[round_] = {i: (s.snapshot, dict(s.record)) for i, s in says.items()}
@@ -246,7 +247,7 @@ def test_members_that_cannot_reach_one_another_are_named(tmp_path):
     path = tmp_path / "relayed.toml"
     path.write_text(RELAYED)
     parts = load_scenario(path).parts("test")
-    # Remove the relay from every agent's private input.
+    # Disconnect the link's users from each other, by configuring no agent to forward their messages.
     lamed = {}
     for i, part in parts.items():
         own = dict(part.utility)

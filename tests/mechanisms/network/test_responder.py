@@ -58,8 +58,9 @@ def test_every_message_is_the_best_response_to_the_last_tables(kind):
     every = best_response.limits(contracts, one.tables)
     for i, c in contracts.items():
         own = {name: one.tables[name] for name in c.channels}
-        # Each link limits the factor that scales all demands, and agents learn only the tightest limit. An
-        # agent therefore knows the other links' limit only when its own links allow more.
+        # Work out what the agent knows about links that it does not use. All demands are scaled by one common
+        # factor, and each link sets an upper limit on it. Agents learn only the smallest limit. If that is
+        # below the limits of the agent's own links, it must come from another link.
         mine = min(every[name] for name in c.channels if name in every)
         rest = least if (least := min(every.values())) < mine else FREE
         best = best_response.best_response(c, own, rest, best_response.MOST * c.highest)
@@ -100,10 +101,11 @@ def group_price(step, contracts, name):
 
 
 def test_two_members_of_a_group_close_the_gap_of_its_price_twice():
-    # On link l1, the groups A = {a1, a2}, B = {a3, a4} and C = {a5} quote total prices of 3, 2 and 1. Group A
-    # should match the others' mean of 1.5. Each of its members assumes that the other keeps its price, and
-    # quotes 0, so A's total overshoots to 0. With G members, the group's error is multiplied by 1 - G,
-    # ignoring the small tax terms for unused capacity.
+    # Simultaneous best responses overshoot, because each member of a multicast group corrects the group's
+    # whole price error. On link l1, the groups {a1, a2}, {a3, a4} and {a5} quote total prices of 3, 2 and 1.
+    # The first group should match the others' mean of 1.5. Both its members lower their quotes by 1.5, so its
+    # total falls to 0. In general, G members multiply the error by 1 - G, ignoring the small tax terms for
+    # unused capacity.
     contracts = instances.tree(eta=1e-9, xi=1e-9)
     said = {"a1": 1.5, "a2": 1.5, "a3": 1.0, "a4": 1.0, "a5": 1.0}
     tables = {

@@ -95,7 +95,8 @@ def flow(narrow):
 @pytest.mark.parametrize(
     ("rule", "narrow", "kept"),
     [
-        ("fast", 1.0, ["wide"]),  # "wide" already limits agent a to 2.0 / 2 = 1.0
+        # Link "narrow" is redundant, because link "wide" already limits agent a to 2.0 / 2 = 1.0.
+        ("fast", 1.0, ["wide"]),
         ("fast", 0.999, ["narrow", "wide"]),
         ("newton", 1.0, ["narrow", "wide"]),  # other agents know a's route, so the link must stay
     ],
@@ -117,7 +118,8 @@ def test_a_group_with_one_member_left_is_none_and_its_rows_are_only_those_with_a
     scenario = load_scenario("network-microgrid-7")
     own = scenario.utilities["bakery"]
     left = among("bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"})
-    # The bakery took part in the constraint "branch" only because it shared the battery with house-1.
+    # Once house-1 has left, the constraint "branch" no longer applies to the agent "bakery". It applied only
+    # because the two agents shared a battery.
     assert own["group"]["name"] == "battery"
     assert left["group"] is None
     assert sorted(own["rows"]) == ["branch", "transformer"]

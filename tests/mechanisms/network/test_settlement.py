@@ -60,7 +60,8 @@ def test_taxes_with_strong_balance_add_up_to_rounding(name):
     _, results, kinds = played(name)
     assert all(r.satisfied for r in results.values())
     assert imbalance(results) <= 1e-14
-    # The settlement comes last, and takes the ``depth`` rounds needed to share demands and prices once.
+    # The run must end with exactly one exchange of final demands and prices (the settlement). One exchange
+    # takes ``depth`` rounds.
     depth = next(iter(results.values())).depth
     assert kinds[-depth:] == ["settlement"] * depth
     assert kinds.count("settlement") == depth
@@ -148,8 +149,8 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
 
 
 def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
-    # At this loose tolerance, stopping as soon as the allocation is accurate would leave a penalty for unused
-    # capacity that is not refunded.
+    # With this loose tolerance, the allocation is accurate enough while some capacity is still unused. The
+    # agents must not stop yet, because they would pay a penalty for that capacity that is not refunded.
     contracts, results, _ = played(
         "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
     )
