@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 
 def checked(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield a check that the agents' results match values recomputed from their bids, followed by the
-    mechanism's usual checks.
+    """Yield the checks for ``vicinal check``. The first one recomputes the agents' results from their bids;
+    the rest are the mechanism's usual checks.
     """
     game, results = evidence.loaded.game(), evidence.results
     fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 # Best-response dynamics have stalled after this many turns per player without progress.
 _PATIENCE = 200
-# The price search uses this fraction of the scenario's stopping tolerance as its own tolerance. The extra
-# precision costs only about one round, because the search converges superlinearly.
+# The search for the clearing price is stricter than the scenario requires: it multiplies the stopping
+# tolerance by this factor. That costs only about one more round, because the search converges superlinearly.
 _FINER = 1e-3
 
 
@@ -55,7 +55,7 @@ class Clearing:
         self.answer, self.converged = opening, False
 
     def update(self, total: float) -> None:
-        """Compute the next reply to the players, ``answer``, from the sum of one round's bids."""
+        """Process the sum of one round's bids, and prepare the reply to the players in ``self.answer``."""
         before, search = self.answer, self.search
         answer = before._replace(total=total, turn=self._players[self._rounds % len(self._players)])
         self._rounds += 1
@@ -65,7 +65,8 @@ class Clearing:
                 why = f"best bids made no progress in {self._progress.patience} rounds"
                 answer = answer._replace(stalled=f'{why}; use mechanism.dynamics = "posting"')
         else:
-            # Excess demand at the posted price follows from the sum of bids.
+            # Derive excess demand by comparing the sum of bids with the sum that would clear the market at
+            # the posted price.
             search.hear(self.market.supply * (total / self.market.total(before.price) - 1.0))
             answer, self.converged = answer._replace(price=search.price), search.step <= self._tolerance
             if isinstance(search, PriceSearch):

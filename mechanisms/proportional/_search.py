@@ -9,11 +9,12 @@ from vicinal.mechanisms.proportional.posting import FREE, LOWEST, FalsePosition
 # The number of prices to try by the false position method before switching to bisection. False position is
 # slow where excess demand has kinks or jumps.
 _FAST_STEPS = 24
-# The interval around the clearing price counts as a single price once its relative width is this small.
+# The search treats its lower and upper bounds on the clearing price as equal once their relative difference
+# is this small.
 _NARROW = 2.0**-46
 # The search gives up after trying this many prices. Bisection reaches full precision long before that.
 _MOST_STEPS = 100
-# For stall detection, an error counts as decreasing only if it falls below this fraction of its lowest value
+# Stall detection counts a round as progress only if the error drops below this fraction of the lowest error
 # so far.
 _PROGRESS = 0.99
 
@@ -41,8 +42,8 @@ class PriceSearch:
     def __init__(self, highest: float, accuracy: float, noise: float, tolerance: float) -> None:
         self._fast = FalsePosition(highest)
         self._accuracy, self._noise, self._tolerance = accuracy, noise, tolerance
-        # The lower and upper bounds on the clearing price, each as (price, excess demand). The key tells
-        # whether the excess demand is positive.
+        # The bounds on the clearing price, each as (price, excess demand). The key True holds the lower
+        # bound, where excess demand is positive, and False holds the upper bound.
         self._ends: dict[bool, tuple[float, float]] = {}
         self._steps = 0
         self.price, self.lower, self.weight, self.step = self._fast.price, 0.0, 0.0, math.inf

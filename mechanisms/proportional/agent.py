@@ -177,8 +177,10 @@ def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
 
 
 def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
-    """Build the first reply to the players from the roles, marginal values and capacities that they
-    announced. The price in this reply is the largest marginal value of any consumer.
+    """Build the message that opens the bidding, from what the players announced about themselves.
+
+    Each player announces its role, and its marginal value (consumers) or capacity (suppliers). The message's
+    price is the largest of those marginal values.
     """
     announced = list(introductions)
     values = [number for role, number in announced if role == CONSUMER]
@@ -190,7 +192,9 @@ def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
 
 
 def check(answer: Answer, fewest: int = 2) -> None:
-    """Raise TooFew unless there are enough players to trade. All agents raise in the same round."""
+    """Raise ``TooFew`` if the market has too few players to trade. Every agent detects this in the same
+    round.
+    """
     if answer.suppliers < fewest:
         left = "one" if answer.suppliers else "no"
         raise TooFew(f"{left} supplier; the market needs 2: a monopolist would raise its bid without limit")
@@ -217,5 +221,5 @@ def is_introduction(body: Any, src: AgentId) -> bool:
 
 
 def is_answer(body: Any, src: AgentId) -> bool:
-    """Return whether the message body is a valid reply from a resource agent."""
+    """Return whether the message body is a valid reply from the agent that sums the bids."""
     return _ANSWER(body) or _FULL_ANSWER(body)

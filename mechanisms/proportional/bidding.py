@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 CONSUMER, SUPPLIER = "consumer", "supplier"
 # The initial price of best-response dynamics, as a fraction of the consumers' largest marginal value.
 START = 0.3
-# The relative rounding error of a price, which limits the accuracy that the convergence test can demand. A
-# linear valuation amplifies it by the total capacity, and the players' errors add up. Traded amounts are
-# therefore accurate only to players * capacity * ROUNDING.
+# The relative rounding error of a price. With a linear valuation, it causes an error of (total capacity) *
+# ROUNDING in a player's traded amount. These errors add up over the players, so the convergence test must
+# tolerate (number of players) * (total capacity) * ROUNDING.
 ROUNDING = 2.0**-50
 
 
 class Answer(NamedTuple):
-    """The reply that players receive after each round of bids from the resource agent, which sums the bids.
+    """The reply to one round of bids. The agent that sums the bids sends it to every player.
 
     Attributes:
         total: the sum of the bids just received.
@@ -57,7 +57,8 @@ class Answer(NamedTuple):
         return Market(self.suppliers, power, self.capacity)
 
     def accuracy(self, tolerance: float) -> float:
-        """Return how close a player's allocated amount must be to its desired amount to count as converged.
+        """Return the convergence tolerance: the largest allowed gap between what a player trades and what it
+        wants to trade.
 
         See docs/two-sided-markets.md.
         """
@@ -141,8 +142,8 @@ class MarketBidder:
         return self.conduct.taking(price) if self.taking else self.conduct.answer(price)
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
-        """Return the bid with which the player trades its desired amount, if the posted price clears the
-        market.
+        """Return the player's bid in response to the posted price. If that price clears the market, the bid
+        buys or sells exactly the amount that the player wants.
         """
         amount = self.wanted(answer.price)
         if answer.weight:

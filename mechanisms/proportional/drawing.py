@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.sections import CurveSection, PlayerSection
 
 NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
-# A custom valuation or cost is validated at this many points across the amounts that the player can trade.
+# The number of sample points at which a custom valuation or cost function is validated. They span the amounts
+# that the player can trade.
 PLACES = 65
 # The relative rounding error allowed when validating a curve's slopes, so that linear curves pass.
 ROUNDING = 1e-9
@@ -96,8 +97,10 @@ def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
 
 
 def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
-    """Raise Invalid if a scenario selects the rules of version 0.1 (``defaults = 1``) but uses later
-    features. These are supplier capacities, and valuations or costs that are zero.
+    """Reject features that version 0.1 lacked, if the scenario asks for that version's behaviour (``defaults
+    = 1``).
+
+    Raise Invalid for supplier capacities, and for valuations or costs that are zero.
     """
     for i, one in own.items() if defaults == 1 else ():
         curve = one.get("valuation") or one.get("cost") or {"form": ""}
@@ -125,7 +128,9 @@ def curves_of(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:
 
 
 def own_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
-    """Return scenario key -> ``module:Class`` for every custom curve."""
+    """Return the import path (``module:Class``) of each user-defined valuation or cost function, by scenario
+    key.
+    """
     return {f"{key}.form": curve.form for key, curve in curves.items() if ":" in curve.form}
 
 
@@ -154,8 +159,8 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
 
 
 def flaw(curve: Curve, *, valuation: bool, most: float) -> tuple[str, str] | None:
-    """Check a valuation or cost curve on [0, most]. Return None if it is valid, or else descriptions of what
-    is wrong and what was expected.
+    """Validate a valuation or cost function for amounts from 0 to ``most``. Return None if it is valid.
+    Otherwise return two texts: what is wrong, and what was expected.
 
     Slopes are compared with values: the average slope between two points must lie between their slopes.
     """

@@ -48,8 +48,8 @@ class TwoSidedMarket(Environment):
     mechanism = "proportional"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """Return a star that connects every player to the agent that sums the bids, if the topology is
-        ``links = "hub"``. Return None for other topologies.
+        """Return the communication graph for the setting ``links = "hub"``, or None for other topologies. The
+        graph is a star centred on the agent that sums the bids.
         """
         if not isinstance(spec.topology, FromLinks):
             return None
@@ -137,7 +137,9 @@ class TwoSidedMarket(Environment):
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """Return a heading and the agent's role and curve for display."""
+        """Describe an agent for display. Return a heading, and the agent's role with its valuation or cost
+        function.
+        """
         curve = own.get("valuation") or own.get("cost") or {}
         if "capacity" in own:
             curve = {**curve, "capacity": own["capacity"]}

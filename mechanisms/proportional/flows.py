@@ -75,8 +75,8 @@ class Sender:
         return {e: self.suppliers[e] * b / totals[e] if totals[e] > 0.0 else 0.0 for e, b in bids.items()}
 
     def payoff(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """Return the consumer's valuation of the largest flow that its bids buy, minus the sum of those bids.
-        Bids on edges where no other player bids are ignored.
+        """Return the consumer's payoff: the value of the largest flow that it can send, minus its bids. A bid
+        counts only if another player also bids on that edge.
         """
         there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
         totals = {e: b + others[e] for e, b in there.items()}

@@ -69,22 +69,23 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
         posted = about = clearing.answer.price
         bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
-            # Gossip averaging needs a typical price to scale its tolerance. Best-response dynamics post no
-            # price, so estimate one from the largest bid.
+            # The required accuracy of the gossiped sum of bids is relative to the price. Under best-response
+            # dynamics no price is posted, so estimate it from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             about = market.price(largest)
         total, restless = yield from adding.up(bid, float(not quiet), about, measured)
         clearing.update(total)
         price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
         residual = bidder.residual(bid, total, posted)
-        # ``PriceSearch`` converges only when excess demand is small, and then every player trades nearly what
-        # it wants. With that search, the player's own residual therefore need not be tested.
+        # Normally a player converges only if it trades nearly what it wants. Skip that test when
+        # ``PriceSearch`` sets the price: the search converges only at a small excess demand, which implies
+        # the same.
         bounded = bidder.safeguarded and clearing.search is not None
         quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
         tax = side.tax(amount, price)
         measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        # ``restless`` is 0 if all players had converged in the previous round. Stopping now is safe, because
-        # converged players keep their bids.
+        # Stop if every player had converged in the previous round (``restless`` is 0). Converged players keep
+        # their bids, so the outcome has not changed since.
         if not restless or rounds == limit or clearing.answer.stalled:
             break
     return MarketResult(
@@ -146,7 +147,8 @@ class _BidAggregator:
         if self._exactly:
             gathered = yield from _noting(tree_sum(self._part.agent, (bid, restless)), measured)
             return gathered.total[0], gathered.total[1]
-        # Suppliers have weight 1 and consumers 0, so the average is the sum of bids per supplier.
+        # Gossip computes (sum of bids) / (sum of weights). Giving suppliers weight 1 and consumers weight 0
+        # makes this the sum of bids per supplier.
         near = self._accuracy * self._market.total(price) / self._market.suppliers
         averaged = yield from _noting(
             together(
@@ -161,7 +163,9 @@ class _BidAggregator:
 
 
 def _noting(protocol: Protocol, measured: Mapping[str, float]) -> Generator[Say, Heard, Any]:
-    """Run a sub-protocol and discard its measurements. Record ``measured`` with its first message instead."""
+    """Run a sub-protocol, but record the caller's measurements (``measured``) in place of its own. They are
+    recorded once, with the first message.
+    """
     say, noted = next(protocol), measured or None
     while True:
         say.record, noted = noted, None

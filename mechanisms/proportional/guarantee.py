@@ -1,4 +1,6 @@
-"""The guaranteed fraction of optimal welfare in equilibrium, and the conditions of that guarantee."""
+"""The welfare guarantee: the fraction of optimal welfare that an equilibrium always reaches, and the markets
+to which this applies.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.equilibrium import Players
 
-# A custom marginal cost is tested for convexity at PLACES points, up to the relative error ROUNDING.
+# Settings for testing that a user-defined marginal cost is convex: the number of sample points, and the
+# allowed relative rounding error.
 PLACES, ROUNDING = 65, 1e-9
 
 

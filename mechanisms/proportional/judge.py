@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 # The allowed rounding error between total consumption and total supply, relative to total capacity.
 ROUNDING = 1e-12
-# A lower bound on the scale of monetary errors, as a fraction of the optimal welfare. Such errors are
-# normally measured relative to the price, which can be zero if supply costs nothing.
+# Errors in money are measured relative to the price, but the price can be zero if supply costs nothing. The
+# divisor is therefore at least this fraction of the optimal welfare.
 _NEGLIGIBLE = 1e-8
 
 
@@ -102,7 +102,8 @@ def _hold(
     target = best if rules["answers"] == "price-taking" else players.nash()
     there = [i for i in players.sides if i in part.reported]
     total = float(results[part.reported[0]]["total"])
-    # A player that left without sending a result has no entry here, but its bid is included in ``total``.
+    # Collect the bids of the players that sent a result. They may not add up to ``total``, which also
+    # includes the bids of players that left without sending one.
     bids = {i: float(results[i]["bid"]) for i in there}
     price = players.market.price(total)
     amounts = {i: players.sides[i].amount(bids[i], total) for i in there}
@@ -148,8 +149,8 @@ def _hold(
 
 
 def _nearest_optimal(side: Side, price: float, amount: float) -> float:
-    """Among the amounts that are optimal for the player to trade at ``price``, return the one closest to
-    ``amount``. With a linear valuation or cost, a whole interval may be optimal.
+    """Return the player's optimal trade at ``price``. A linear valuation or cost can make many amounts
+    optimal; in that case, choose the one closest to ``amount``.
     """
     low, high = sorted(side.taking(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
     return min(max(amount, low), high)

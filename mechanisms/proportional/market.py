@@ -16,8 +16,9 @@ from vicinal.mechanisms.proportional.roots import crossing
 if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
 
-# Upper bounds that prevent overflow: LARGEST for an honest bid or marginal value, and _MOST for the sum of
-# bids. _MOST still fits into a double when raised to the largest allowed price exponent, 10.
+# Limits that prevent overflow. LARGEST bounds an honest bid or marginal value. _MOST bounds the sum of bids
+# per unit of capacity: the price is that ratio to a power of up to 10, and _MOST**10 still fits into a
+# double.
 LARGEST, _MOST = 2.0**80, 2.0**96
 
 
@@ -178,8 +179,9 @@ def regret(side: Side, bid: float, others: float) -> float:
     others = max(others, 0.0)
     if (best := side.best(others)) is not None:
         most = payoff(side, best, others)
-    # No best bid exists, so use the supremum of the payoff. A sole bidding consumer gets the whole supply
-    # almost for free, and a monopolist gets all the money that the others bid.
+    # A player without competition has no best bid, so use the payoff that it can approach. A consumer that
+    # bids alone can get the whole supply almost for free. A sole supplier can collect all the money that the
+    # others bid.
     else:
         most = side.value(side.market.supply) if isinstance(side, Consumer) else others
     return max(0.0, most - payoff(side, bid, others))

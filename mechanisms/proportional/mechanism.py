@@ -69,8 +69,8 @@ class Proportional(Mechanism):
         return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Check the market before a run, and predict its price and welfare if ``thorough`` is set or the
-        scenario requires the welfare guarantee.
+        """Check the market before a run. Also predict its price and welfare if ``thorough`` is set, or if the
+        scenario requires a guaranteed fraction of the optimal welfare.
 
         Refuse the run if a required guarantee is not proved for this market, or if price takers have linear
         curves under the rules of version 0.1.
@@ -192,15 +192,18 @@ def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def safeguards(spec: Scenario) -> Rules:
-    """Return the ``safeguarded`` setting, which enables supplier capacities, stall detection and corner cases
-    such as linear curves. Return {} for a scenario with the defaults of version 0.1.
+    """Return the setting that enables the market features added after version 0.1, or {} if the scenario asks
+    for that version's defaults.
+
+    The setting is ``safeguarded``. It enables supplier capacities, stall detection and the handling of
+    special cases such as linear valuations.
     """
     return {} if spec.defaults == 1 else {"safeguarded": True}
 
 
 def refuse_capacities(game: Game) -> Precheck | None:
-    """Return a refusal to run if suppliers' capacities differ so much that the smallest would be lost to
-    rounding when bids are summed. Otherwise return None.
+    """Check that the smallest supplier capacity is not lost to rounding when bids are summed. Return a
+    ``Precheck`` that refuses the run if capacities differ too much, and None otherwise.
     """
     capacities = {i: own.get("capacity", 1.0) for i, own in game.private.items() if "cost" in own}
     small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
@@ -230,7 +233,7 @@ def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quanti
 
 
 def _straight(game: Game) -> str | None:
-    """Return the id of a player with a linear curve, or None if there is none."""
+    """Return the id of a player whose valuation or cost is linear, or None if there is none."""
     for i, own in game.private.items():
         curve = own.get("valuation") or own.get("cost") or {"form": ""}
         if curve["form"] == "linear" or curve.get("exponent") == 1.0:

@@ -39,11 +39,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# If the agent that prices a supplier's edge has left, the supplier assumes this reply, which means no trade.
+# A reply that means "no trade". A supplier falls back on it if the agent that prices its edge has left.
 NOBODY = Answer(0.0, 0, 1, 0.0, "")
-# An agent gives up when its error has not fallen for _PATIENCE spans of _WINDOW rounds each.
+# Stall detection groups rounds into periods of _WINDOW rounds. An agent gives up after _PATIENCE periods in
+# which its error has not fallen.
 _WINDOW, _PATIENCE = 10, 30
-Claim = Callable[[Curve], Curve]  # maps a player's true curve to the one that it pretends to have
+Claim = Callable[[Curve], Curve]  # maps a true valuation or cost function to a misreported one
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +119,7 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
 
 
 def _stall_detector(part: AgentConfig) -> Callable[[float], bool]:
-    """Return a function that takes each round's residual and tells whether the agent gives up."""
+    """Create a stall detector. The agent calls it with each round's error; True means give up."""
     return ProgressMonitor(_WINDOW, _PATIENCE).stalled if part.rules.get("safeguarded") else lambda _: False
 
 
@@ -145,8 +146,8 @@ def _player(
             settled, totals = asked.bids, {e: answer.total for e, answer in answers.items()}
             amounts = side.amounts(settled, totals)
             residual = max((abs(amounts[e] - x) for e, x in asked.wanted.items()), default=0.0)
-            # Halve the allowed error per edge, because the errors of two edges add up in a route's flow and
-            # its value.
+            # Allow each edge only half of the tolerance. The errors on two edges can add up when a route's
+            # flow and value are computed.
             quiet = residual <= 0.5 * accuracy
             done = stalled(residual) or quiet
             allocation, tax = side.outcome(amounts, settled, totals)
@@ -209,8 +210,8 @@ class Buyer:
         return self.sender.flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the consumer's true payoff if it bids optimally for the false valuation that ``claim``
-        produces, while the other players' bids stay fixed.
+        """Return the consumer's true payoff from misreporting, with the other players' bids fixed. ``claim``
+        turns its true valuation into a false one, for which it then bids optimally.
         """
         claimed = replace(self.sender, curve=claim(self.sender.curve))
         return self.sender.payoff(claimed.best(others), others)
@@ -249,8 +250,8 @@ class Seller:
         return regret(self.side, bids[self.edge], others[self.edge]) if others[self.edge] > 0.0 else 0.0
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the supplier's true payoff if it bids optimally for the false cost that ``claim`` produces,
-        while the other players' bids stay fixed.
+        """Return the supplier's true payoff from misreporting, with the other players' bids fixed. ``claim``
+        turns its true cost function into a false one, for which it then bids optimally.
         """
         rest = others[self.edge]
         bid = replace(self.side, curve=claim(self.side.curve)).best(rest) if rest > 0.0 else None
@@ -291,7 +292,7 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
         done = stalled(abs(excess)) or quiet
         if not quiet:
             posting.hear(excess)
-        # A total of 0 tells the players that nothing is traded, because no consumer bid on this edge.
+        # If no consumer bid on this edge, announce 0 as the sum of bids. Players read that as "no trade".
         total = bids if wanted > 0.0 else 0.0
         measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
     return NetworkMarketResult(

@@ -52,8 +52,8 @@ class TwoSidedNetwork(Environment):
     mechanism = "proportional-network"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """Return the communication graph, which connects each player to the agents that price the edges on
-        which it trades. Return None if the scenario gives its own graph.
+        """Return the communication graph, or None if the scenario gives its own. Each network edge has an
+        agent that sets its price, and that agent is connected to the edge's buyers and sellers.
         """
         if not isinstance(spec.topology, FromLinks):
             return None  # the scenario gives its own graph, which ``build`` validates
@@ -128,7 +128,9 @@ class TwoSidedNetwork(Environment):
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """Return a heading and the agent's role, curve and position in the network for display."""
+        """Describe an agent for display. Return a heading, and the agent's role, valuation or cost, and
+        position in the network.
+        """
         curve = own.get("valuation") or own.get("cost") or {}
         where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
         return "[environment]  private: valuation or cost", {
@@ -161,8 +163,8 @@ class TwoSidedNetwork(Environment):
 
 
 def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
-    """Build the communication graph, which connects each player to the agents that price the network edges on
-    which it trades.
+    """Build the communication graph. Each network edge has an agent that sets its price, and that agent is
+    connected to the edge's buyers and sellers.
     """
     graph: nx.DiGraph = nx.DiGraph()
     graph.add_nodes_from(sorted(own))

@@ -92,8 +92,8 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     sides = {i: side for i, side in every.items() if i in part.reported}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
     complete = len(sides) == len(every)
-    # Compute the traded amounts from the bid total announced for each edge. A wrong total then shows up as a
-    # difference between purchases and supply.
+    # Use the sum of bids that each edge's agent announced, without recomputing it. If an agent announced a
+    # wrong sum, purchases will not match supply on its edge, and the check reveals it.
     totals = {e: float(t) for i in part.reported for e, t in results[i]["totals"].items()}
     totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.reported}
     amounts = {i: side.amounts(bids[i], {e: totals[e] for e in bids[i]}) for i, side in sides.items()}
@@ -106,8 +106,8 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     nothing = welfare(game, dict.fromkeys(allocation, 0.0))
     smallest, worth = smallest_capacity(game), math.fsum(totals.values())
     slopes = {i: side.steepest for i, side in sides.items()}
-    # Scale a consumer's regret by its marginal value at the equilibrium. Its marginal value at 0 can be so
-    # large that it would hide any regret.
+    # A consumer's regret (its gain from a better bid) is measured relative to its marginal value. Take that
+    # value at the equilibrium flow: at zero flow it can be so large that any regret looks negligible.
     if game.rules.get("safeguarded"):
         slopes |= {i: s.sender.curve.slope(nash[i]) for i, s in sides.items() if isinstance(s, Buyer)}
     unit = {
@@ -152,8 +152,8 @@ def _imbalance(
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield checks that no player gains from other bids on edges with trade, that purchases equal supply,
-    that payments balance, and that no player loses by taking part.
+    """Yield the checks of equilibrium, market clearing, budget balance and individual rationality. The
+    equilibrium check considers only bids on edges where trade takes place.
     """
     group, tolerance = "outcome", found.tolerance
     text = "largest gain from other bids, relative to the value of the smallest capacity"

@@ -43,7 +43,8 @@ def plan(game: Game) -> dict[str, float]:
     loads = {i: dict.fromkeys(sender.arcs, 0.0) for i, sender in buyers.items()}
     supplies = dict.fromkeys(sellers, 0.0)
     edges = {side.edge for side in sellers.values()}
-    # As in scaled ADMM, ``price`` holds the prices divided by the penalty parameter ``pull``.
+    # This is the scaled form of ADMM: ``price`` stores each edge's price divided by the ADMM penalty
+    # parameter (``pull``).
     excess, price = dict.fromkeys(edges, 0.0), dict.fromkeys(edges, 0.0)
 
     def every() -> dict[tuple[str, str], float]:
@@ -84,7 +85,7 @@ def plan(game: Game) -> dict[str, float]:
 
 
 def _pulled(pull: float, towards: float) -> Callable[[float], float]:
-    """Return the derivative of a quadratic penalty on the distance from ``towards``."""
+    """Return the derivative of the ADMM penalty term ``pull * (x - towards)**2 / 2``, as a function of x."""
     return lambda x: pull * (x - towards)
 
 
@@ -137,7 +138,7 @@ def smallest_capacity(game: Game) -> float:
 
 
 def sides_of(game: Game) -> dict[str, Buyer | Seller]:
-    """Return each player's ``Buyer`` or ``Seller``, built from its true curve."""
+    """Build each player's ``Buyer`` or ``Seller`` from its true valuation or cost function."""
     markets, supplies = markets_of(game), supplies_of(game)
     found: dict[str, Buyer | Seller] = {}
     for i, own in game.private.items():

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 # The first price tried, as a fraction of the consumers' largest marginal value. The search keeps multiplying
 # the price by this fraction for as long as the price is too high.
 LOWEST = 1e-3
-# Parameters of the price search ``IncrementalPricing``. LONGER and SHORTER are the factors by which its step
-# grows and shrinks. START is its first price and FREE its lowest, both as fractions of the largest marginal
-# value. At FREE, even very cheap suppliers offer nothing.
+# Parameters of the price search ``IncrementalPricing``: the first price, the factors that lengthen and
+# shorten its step, and the lowest price. Both prices are fractions of the largest marginal value. The lowest
+# is so small that even very cheap suppliers offer nothing.
 START, LONGER, SHORTER, FREE = 0.3, 1.3, 0.5, 1e-60
 
 
@@ -74,7 +74,8 @@ class FalsePosition:
 
 @dataclass(slots=True)
 class IncrementalPricing:
-    """A price search for one edge of a network, whose demand also depends on other edges' changing prices.
+    """A search for the clearing price of one network edge. That price can move during the search, because
+    demand also depends on the prices of other edges.
 
     The price rises while demand exceeds supply, and falls otherwise. Steps grow while the direction stays the
     same and are halved when it reverses, so no knowledge of the curves is needed.

@@ -29,8 +29,8 @@ def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
 
 
 def _near_the_first(graph: nx.DiGraph) -> nx.DiGraph:
-    """Return the subgraph of the 31 agents nearest to the one with the smallest id. The size is limited
-    because summing the bids takes more rounds as the diameter grows.
+    """Cut the graph down to 31 agents, because summing bids takes many rounds on a graph of large diameter.
+    Keep the agents nearest to the one with the smallest id.
     """
     first = min(graph)
     near = [first, *(j for _, j in nx.bfs_edges(graph, first))]
@@ -77,8 +77,8 @@ def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
 
 
 def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
-    """Return the communication graph of a network market. Its number of agents is that of ``graph``, clipped
-    to the range 7 to 31.
+    """Return the communication graph of a network market with as many agents as ``graph``, but at least 7 and
+    at most 31.
     """
     return around(_skeleton(min(len(graph), 31)))
 

@@ -96,8 +96,8 @@ class DeviatingConduct:
 
 
 class _Taker:
-    """An adapter that lets deviation strategies treat a player as a utility function with a ``demand``
-    method.
+    """An adapter that gives a player the ``demand`` method of a utility function, which deviation strategies
+    expect.
     """
 
     def __init__(self, side: Side) -> None:
@@ -117,6 +117,6 @@ def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
 
 
 def claiming(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """Return the protocol of a player that misreports its curve in a network market."""
+    """Return the protocol of a player that misreports its valuation or cost in a network market."""
     lie = strategy.lie(False)
     return sending(part, resume, lambda curve: curve if lie.truth else ReportedCurve(curve, lie))

@@ -122,8 +122,9 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
             for agent, value in entries[keys].items()
             if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
         }
-        # Alter the field at all agents, and also at a single agent. When shifting a single value, pick the
-        # last agent, because checks often read a shared value from the first agent only.
+        # Try two alterations: one in every agent's result, and one in a single agent's. If the alteration
+        # shifts the value, use the last agent. This exposes checks that read a shared value only from the
+        # first agent.
         for values, pick in ((shifted, max), (zeroed, min)):
             if values:
                 yield Alteration(keys, values)

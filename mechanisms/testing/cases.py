@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.overrides import Overrides
 
-# The largest allowed ratio between the round counts of one problem in different units. The counts may differ
-# because rounding can change a line search or the last step.
+# Changing a problem's units of measurement may change its number of rounds by at most this factor. Some
+# change is expected, because rounding can affect a line search or the last step.
 _ROUNDS_FACTOR = 1.5
 
 
@@ -50,8 +50,10 @@ class Case:
 
 
 def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
-    """Run a problem with a known answer in each of its units of amount and money, without a network. Compare
-    each outcome with the answer, and run ``vicinal check`` on it.
+    """Check that a mechanism finds a problem's known answer, whatever units measure goods and money.
+
+    The problem runs without a network, once per choice of units. Each outcome must match the answer and pass
+    ``vicinal check``.
 
     Args:
         overrides: changes to the scenario, as for ``vicinal.run``; for example another ``mechanism.name``.
@@ -92,8 +94,8 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         runs.append(_Run(units, taxes, verdicts, result.rounds))
     for other in runs[1:]:
         _compare(runs[0], other, worst)
-    # Skip the checks for which too few runs finished. "run passes" always applies, the next two checks need
-    # one finished run, and the three comparisons between units need two.
+    # Skip checks that need more finished runs than there are. Of the six checks, the first needs none and the
+    # next two need one. The last three compare runs in different units, so they need two.
     checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]
     findings = (
         worst[name].finding(name, limit) if name in checked else Finding(name, None, limit, "too few runs")

@@ -32,12 +32,13 @@ if TYPE_CHECKING:
 
 Said = dict["AgentId", "Matrix"]
 
-# The array shapes of the test messages of an agent and its two neighbours. They differ on purpose, as real
-# message shapes do on a tree.
+# The shapes of the test messages, for one agent and its two neighbours. The shapes differ on purpose, because
+# real agents in a tree network also send arrays of different shapes.
 _SHAPES = {OWN: (2, 2), "n01": (4, 2), "n02": (3, 2)}
 _BURN_IN = 7
-# A learning rule passes if an outdated belief, or the initial distance to the equilibrium, shrinks to this
-# fraction during a check. The slowest built-in rule, fictitious play, reaches 7/407 after 400 rounds.
+# A learning rule passes a convergence check if at most this fraction of its initial error remains. The error
+# is that of an outdated belief, or the distance to the equilibrium. The slowest built-in rule, fictitious
+# play, leaves 7/407 (about 0.017) after 400 rounds.
 _LEFT = 0.05
 
 
@@ -62,7 +63,9 @@ def _beliefs(learning: Learning, history: list[Said]) -> list[Said]:
 
 
 def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
-    """Check that there is a finite float64 belief of the right shape for each received message."""
+    """Check that the learning rule returns a valid belief (a predicted next message) for each sender. It must
+    be a finite float64 array with the shape of that sender's message.
+    """
     worst, learning = WorstCase(), make()
     for k, said in enumerate(_draws(seed, _BURN_IN)):
         belief = learning.update(_copied(said))
@@ -127,7 +130,7 @@ def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """Check that the belief converges to a message that a neighbour keeps repeating."""
+    """Check that if a neighbour repeats one message, the learning rule's prediction converges to it."""
     worst, learning = WorstCase(), make()
     for said in _draws(seed, _BURN_IN):
         belief = learning.update(said)
@@ -144,7 +147,8 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
 
 
 def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """Check that the learning rule's ``spread`` method bounds the error of its future beliefs.
+    """Check that a learning rule does not understate how much old messages can still affect its predictions.
+    The rule reports this through its ``spread`` method.
 
     If an agent keeps repeating its last message, no later belief about that agent may differ from the message
     by more than ``spread`` reported.

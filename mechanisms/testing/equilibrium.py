@@ -12,8 +12,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.numbers import Matrix
 
-# The search plays up to _FIRST rounds of best responses, then tries Newton's method, then plays up to _LAST
-# more rounds. No Jacobian is computed if all messages together have more than _JACOBIAN numbers.
+# Limits for the equilibrium search, which has three phases: up to _FIRST rounds of best responses, Newton's
+# method, and up to _LAST more rounds. Newton's method needs a Jacobian, which is computed only if the
+# messages hold at most _JACOBIAN numbers in total.
 _FIRST, _LAST, _JACOBIAN = 50, 5_000, 1500
 
 
@@ -28,8 +29,10 @@ def residual(instance: Instance, profile: Profile) -> float:
 
 
 def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
-    """Find Nash equilibrium messages for all agents. They differ from the best responses by a relative error
-    of at most ``accuracy``, or 1e-9 if rounding prevents that.
+    """Find a Nash equilibrium, as one message per agent.
+
+    Each message matches the agent's best response to within the relative error ``accuracy``, or 1e-9 if
+    rounding prevents that.
 
     This iterates best responses, and switches to Newton's method if they do not converge quickly.
 
@@ -87,8 +90,9 @@ def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Prof
         if slope is None or not np.isfinite(slope).all():
             break
         off = flat(instance.replies(profile)) - flat(profile)
-        # Use least squares, because the Newton system is singular if a best response just copies a message.
-        # If a best response adds a constant to a message, no solution exists; the test below detects that.
+        # Solve for the Newton step by least squares, because the system can be singular, for example when a
+        # best response copies another message. If it copies and adds a constant, the system has no solution.
+        # In that case the fit is poor, and Newton's method is abandoned.
         system = np.eye(off.size) - slope
         step = np.linalg.lstsq(system, off, rcond=1e-9)[0]
         if np.abs(system @ step - off).max() > 1e-3 * np.abs(off).max():

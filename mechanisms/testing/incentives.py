@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
 
-# The largest gain from deviating that still passes, relative to the size of the terms in the payoff. It is
-# far above rounding error, and far below the effect of a wrong sign, factor or term in a tax.
+# The tolerance on an agent's gain from deviating, relative to the size of the terms in its payoff. Rounding
+# errors stay far below it. A bug in a tax formula, such as a wrong sign, factor or term, far exceeds it.
 GAIN = 1e-9
-# The largest relative difference between an equilibrium message and the best response that still passes. The
-# equilibrium solver stops at 1e-12, and a mechanism may amplify that error.
+# The relative tolerance for checking that an equilibrium message equals the best response. It is looser than
+# the equilibrium solver's 1e-12, because a mechanism may amplify the solver's error.
 REST = 1e-9
 # For messages with at most this many numbers, the concavity check also computes the payoff's Hessian and
 # tests its least concave direction.
@@ -52,8 +52,10 @@ def concave(instance: Instance) -> Finding:
 
 
 def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Matrix]]:
-    """Yield line segments of messages along which to test the payoff's concavity, as (midpoint, offset to one
-    end). They follow each axis, random directions and, for small messages, the least concave direction.
+    """Yield line segments in an agent's message space on which to test that its payoff is concave.
+
+    Each segment is (midpoint, offset to one end). They follow each axis, random directions and, for small
+    messages, the least concave direction.
     """
     rng, size = search.rng, search.instance.size
     for cell in np.ndindex(message.shape):
@@ -157,8 +159,8 @@ def _steps(
             "a random direction",
             {i: np.sign(s) * size * weights[i] if k % 2 else s for i, s in step.items()},
         )
-    # Compute the Jacobian only for the first sample of messages, which has ``salt`` 130. The Jacobian is
-    # expensive, and with quadratic utilities it is the same for every sample.
+    # Compute the Jacobian of the best responses only for the first random sample of messages (identified by
+    # ``salt == 130``). It is expensive, and with quadratic utilities it is the same for every sample.
     slopes = jacobian(instance, profile) if salt == 130 else None
     if slopes is None:
         return
@@ -173,16 +175,17 @@ def _steps(
 
 
 def _steepest(slopes: Matrix, k: int, goods: int, scale: Vector, block: bool) -> Vector:
-    """Return the perturbation of the agents' messages that most changes one number in their best responses.
+    """Return the change in the agents' messages to which entry ``k`` of their best responses is most
+    sensitive.
 
     The perturbation has weighted norm 1. ``k`` indexes the flattened best responses, and ``slopes`` is their
     Jacobian.
     """
     if not block:
         return np.where(slopes[k] < 0, -1.0, 1.0)
-    # For the Euclidean norm, find the worst perturbation by alternating two steps, as in power iteration.
-    # First choose the perturbation that moves the best response furthest in the direction u. Then set u to
-    # the direction in which the best response actually moves.
+    # Find the change in messages that moves the best response furthest in the Euclidean norm, as in power
+    # iteration. Guess the direction u in which the response moves, and choose the change that moves it
+    # furthest along u. Then set u to the actual direction of movement, and repeat.
     first = k - k % goods
     blocks = (slopes[first : first + goods] * scale).reshape(goods, -1, goods)
     direction = np.eye(goods)[k % goods]

@@ -108,8 +108,8 @@ class Instance:
 
     @property
     def size(self) -> float:
-        """The scale of test messages: the largest magnitude in the equilibrium messages, but at least 1. It
-        is 10 if no equilibrium is known.
+        """The typical size of the numbers in random test messages. It is the largest absolute value in the
+        equilibrium messages, but at least 1. If no equilibrium is known, it is 10.
         """
         return 10.0 if self.nash is None else max(1.0, largest(self.nash))
 

@@ -40,8 +40,9 @@ def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
 
 
 def _words(parts: Mapping[AgentId, AgentConfig]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
-    """Run the agents, and yield the first message of each kind and structure as a sample to mutate. Each item
-    is (where it was received, the receiver's validator, the message body, the sender).
+    """Run the agents to collect real messages for the fuzzer to mutate, one of each kind and structure.
+
+    Yield each as (where it was received, the receiver's validator, the message body, the sender).
     """
     hears = {i: part.in_neighbours for i, part in parts.items()}
     block = one_by_one({i: protocol_of(part) for i, part in parts.items()}, hears)

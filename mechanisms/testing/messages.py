@@ -36,8 +36,8 @@ def deterministic(instance: Instance) -> Finding:
     worst = WorstCase()
     profile, other = instance.random(0), instance.random(1)
     for i in instance.some:
-        # Rebuild the mechanism and evaluate only this agent. State shared between agents is left to the check
-        # "distributed".
+        # Test each agent alone on a freshly built mechanism. State that leaks between agents then cannot fail
+        # this check; a separate check, named "distributed", looks for it.
         answers = []
         for _ in range(2):
             fresh = replace(instance, contracts=instance.build(instance.hears, instance.utilities))
@@ -72,7 +72,8 @@ def untouched(instance: Instance) -> Finding:
                 worst.count(f"{i} writes into the message of {j}")
         if not same_bits(own, profile[i]):
             worst.count(f"{i} writes into its own message")
-        # If two identical calls already give different outcomes, the check "deterministic" reports that.
+        # Report a changed outcome only if the mechanism is deterministic. A separate check reports
+        # nondeterminism.
         if steady and not same_bits(before, after):
             worst.count(f"{i}: the outcome changes after best_response is called with the same view")
     return worst.finding("messages untouched", 0)
@@ -119,7 +120,9 @@ def _shown(value: Any) -> str:
 
 
 def accepts_its_own(instance: Instance) -> Finding:
-    """Check that an agent's out-neighbours accept its opening message and its best responses."""
+    """Check that an honest agent's messages pass its recipients' validation. This covers its first message
+    and its best responses.
+    """
     worst = WorstCase()
     profiles = [instance.opening(), *([] if instance.nash is None else [instance.nash])]
     profiles += [instance.replies(profile) for profile in (*profiles, instance.random(40))]
@@ -183,7 +186,8 @@ def distributed(instance: Instance) -> Finding:
             worst.count(f"{i} reads {own}")
         if not _equal(first, everything(instance, i, profile)):
             return Finding("distributed", None, 0, f"{i} is not deterministic")
-        # Evaluate all other agents on different messages before agent i again, to expose shared state.
+        # Look for state that leaks between agents: run all other agents on unrelated messages, then check
+        # that this agent's results are unchanged.
         near = {i, *instance.hears[i]}
         scrambled = {j: message if j in near else noise[j] for j, message in profile.items()}
         for j in instance.agents:

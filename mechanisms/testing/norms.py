@@ -16,8 +16,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Contraction:
-    """A claim that one round of best responses multiplies the distance between any two message profiles (one
-    message per agent) by at most ``bound``.
+    """A mechanism's claim that its best responses are a contraction mapping with the factor ``bound``.
+
+    Take any two message profiles (one message per agent). One round of best responses multiplies their
+    distance by at most ``bound``.
 
     The norm is the maximum of |row| / weight over the rows of all messages.
 

@@ -9,8 +9,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
 
-# Descriptive labels under which some checks are printed. The checks keep their original names (the keys),
-# because users' programs compare ``Finding.law`` with them.
+# Maps a check's name to a more descriptive label for printing. The names themselves cannot change, because
+# users' programs read them from ``Finding.law``.
 _LABELS = {
     "refuses other bodies": "rejects invalid messages",
     "within what was heard": "beliefs in convex hull",
@@ -23,7 +23,7 @@ _LABELS = {
 
 
 def _finding_name(label: str) -> str:
-    """Return the name of a check as stored in ``Finding.law``, given that name or its printed label."""
+    """Convert a check's printed label to its name in ``Finding.law``. A name is returned unchanged."""
     return next((name for name, printed in _LABELS.items() if printed == label), label)
 
 

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 # A deviation counts as profitable if it gains more than this fraction of the payoff scale.
 PAYS = 1e-6
-# The number of rounds for which a run with a cheating agent is played. That run is only a smoke test; the
-# gain from cheating is measured separately, at the honest equilibrium.
+# The round limit for a run with a cheating agent. That run is only a smoke test; the gain from cheating is
+# measured separately, at the honest equilibrium.
 LYING = 30
 
 
@@ -65,8 +65,8 @@ def _agents_start_fast(loaded: LoadedScenario) -> Finding:
 
 
 def _loads_again(loaded: LoadedScenario) -> Finding:
-    """Check that the scenario, saved with all values made explicit, loads from another directory and equals
-    the original.
+    """Check that a saved scenario is self-contained. Save it with all values made explicit, load it from
+    another directory, and compare it with the original.
     """
     from vicinal.topologies import load_scenario
 
@@ -92,8 +92,8 @@ def _written(result: Result) -> Finding:
 
 
 def _shown(result: Result) -> Finding:
-    """Check the data that the mechanism offers for display, such as allocations. Each data series must refer
-    only to existing agents, and have as many values as its target.
+    """Check the data that the mechanism offers for display, such as allocations. It must name only existing
+    agents, and each vector must be as long as the reference vector that it is compared with.
     """
     worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
     for quantity in result.quantities:
@@ -139,8 +139,8 @@ def _storms(loaded: LoadedScenario, storms: int) -> Finding:
 
 
 def _lies(loaded: LoadedScenario) -> Finding:
-    """Check that the scenario's first agent gains from none of the mechanism's built-in cheating strategies,
-    while the other agents keep their honest messages.
+    """Check that cheating does not pay. The scenario's first agent tries each of the mechanism's built-in
+    cheating strategies, while the others keep their honest messages.
     """
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment, honestly
     from vicinal.runner.commands.deviate.play import ExperimentSetup

@@ -42,7 +42,9 @@ class Deviations(Search):
         return self.instance.size
 
     def rounding(self, message: Matrix) -> float:
-        """Return the size (at least 1) of the payoff's largest term, which determines its rounding error."""
+        """Return the scale of the payoff's rounding error: the magnitude of the payoff's largest term, but at
+        least 1.
+        """
         outcome = self.contract.outcome(message.copy(), self.view)
         value = self.instance.utilities[self.agent].value(outcome.allocation)
         paid = float(np.abs(outcome.price * outcome.allocation).sum())

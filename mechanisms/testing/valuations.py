@@ -20,8 +20,9 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
     from vicinal.node.utilities.custom import UserUtility
 
-# The tolerance of the gradient check. Quadrature is accurate to 1e-12 per interval and values to 1e-16, which
-# leaves room for valuations with a discontinuous third derivative.
+# The tolerance for checking that a utility's gradient integrates to its value. It exceeds the errors of
+# integration (1e-12 per interval) and evaluation (1e-16), so that utilities with a discontinuous third
+# derivative also pass.
 _INTEGRAL = 1e-8
 # The relative accuracy to which a utility's ``demand`` must solve its first-order condition.
 _DEMAND = 1e-12
@@ -164,8 +165,8 @@ def curvature(domain: Domain) -> Finding:
     low, high = u.curvature
     for x, y in domain.pairs(200, 3):
         d, fall = y - x, u.gradient(x) - u.gradient(y)
-        # Estimate the rounding error of the difference between two gradients. Divided by the step length, it
-        # gives the rounding error of the curvature.
+        # Curvature is estimated as the difference of two gradients divided by the step length. Estimate the
+        # rounding error of that difference, so that the check can allow for it.
         noise = 1e-14 * (float(np.abs(u.gradient(x)).max()) + float(high.max() * np.abs(x).max()))
         if u.separable:
             moved = np.abs(d) > 1e-6 * domain.size

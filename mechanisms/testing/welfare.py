@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# The allowed error in allocations and taxes at the equilibrium. It is looser than the 1e-12 accuracy of the
-# equilibrium messages, because allocations are differences between numbers in those messages.
+# The allowed error in equilibrium allocations and taxes. The equilibrium messages are accurate to 1e-12, but
+# computing allocations subtracts their entries, which loses precision.
 ACCURACY = 1e-8
 
 
@@ -93,7 +93,8 @@ def residuals(instance: Instance) -> Finding:
     assert instance.nash is not None
     worst, nash = WorstCase(), instance.nash
     size = max(instance.contracts[i].size(message) for i, message in nash.items())
-    # Use at least the size of an all-ones message as the scale, because the equilibrium may be all zeros.
+    # Errors are divided by the norm of the equilibrium messages, which may be 0. Use at least the norm of a
+    # message filled with ones.
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
     size = max(size, ones)
     for i in instance.agents:
@@ -122,8 +123,8 @@ def residuals(instance: Instance) -> Finding:
 
 
 def spreads(instance: Instance) -> Finding:
-    """Check the mechanism's ``spread`` method, which measures how far remembered messages are from the latest
-    ones.
+    """Check the mechanism's ``spread`` method. Agents that learn from past messages use it to measure how
+    much those differ from the latest messages.
 
     If one agent's messages vary, the largest spread must be positive and proportional to the variation.
 

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def share_per_job(supplies: Mapping[str, float], demand: Mapping[str, float]) -> float:
-    """Return the largest fraction of any link's supply that one job with this ``demand`` uses."""
+    """Return one job's dominant share: the largest fraction of any link's capacity that the job uses."""
     return max((amount / supplies[link] for link, amount in demand.items()), default=0.0)
 
 

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 
 def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
-    """Recompute the outcome from the agents' final bids, and yield the expected value of every result field
-    that differs from it.
+    """Recompute the outcome from the agents' final bids. For each field that an agent reported wrongly, yield
+    the correct value.
 
     In asynchronous mode, agents report at slightly different times, so the limit is the square root of the
     stopping tolerance. Otherwise only rounding is allowed.
@@ -47,8 +47,9 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.private[i]["holds"]}
-        # In asynchronous mode a near-zero price keeps changing, so its relative error is meaningless. Measure
-        # the error against the price at which the link would cost one user its whole budget.
+        # Choose a scale for each link's price error. In asynchronous mode the price itself will not do,
+        # because a near-zero price never settles. Use the price at which one of the link's users would spend
+        # its whole budget on it.
         scales = {
             j: min(
                 (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),

@@ -54,8 +54,10 @@ class TradingPostResult:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One agent's outcome of a bidding round. It is complete only a round later, when the agent learns
-    whether its requests to use links for free were granted.
+    """One agent's outcome of a bidding round.
+
+    An agent may ask to use a zero-price link without paying, and gets the answer in the next round. The
+    outcome is complete only then.
     """
 
     allocation: tuple[float, ...]
@@ -107,8 +109,8 @@ def _bidding(
     """
     stopping, me = part.rules["stopping"], part.agent
     bidder, links = LinkBidder(part, strategy), HostedLinks(part)
-    # Keep the outcomes of recent rounds. The result is that of the round in which all agents converged, and
-    # they learn which round that was only 2 * diameter message rounds later.
+    # Agents learn that they have all converged with a delay of 2 * diameter message rounds. Keep the recent
+    # outcomes, so that the agent can return the one from the round of convergence.
     profiles: deque[Profile] = deque(maxlen=diameter + 3)
     measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit, round_, closed = False, stopping.get("max_rounds"), 0, 0

@@ -48,8 +48,8 @@ class _Round(NamedTuple):
 
     @property
     def claim(self) -> float:
-        """The bandwidth that the agent requests on links that cost nothing. It equals the smallest bandwidth
-        bought on any of the agent's paid links.
+        """The bandwidth that the agent requests on zero-price links. It asks only for what it can use: the
+        smallest bandwidth that it bought on its other links.
         """
         paid = [amount for amount in self.got.values() if amount is not None]
         if not paid:
@@ -135,8 +135,8 @@ class LinkBidder:
         if not self._links:
             return
         grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
-        # Express each link's prices and supply per job of this agent. One job uses ``need`` units of the
-        # link.
+        # This agent counts its allocation in jobs, and one job uses ``need`` units of a link. Convert each
+        # link's prices and capacity from link units to jobs.
         for j, need in self._coefficients.items():
             price, paid, others, supply, fits = grants[j]
             grants[j] = [
@@ -163,8 +163,9 @@ class LinkBidder:
         for j, cost in self._costs.items():
             _, paid, rest, supply, _ = grants[j]
             mine = share(cost, paid, supply, self._power) if cost and paid else 0.0
-            # If this agent buys over half of the link, subtracting its bid from the total would lose
-            # precision. In that case, use the sum of the other bids that the link sent.
+            # Work out the competing bids by subtracting this agent's share from the total. That loses
+            # precision if the agent buys over half of the link, so in that case use the value from the link's
+            # reply.
             others = rest if 2.0 * mine > supply else paid * raised(supply - mine, self._power)
             got[j] = None if cost is None and not paid else mine
             offers[j] = Offer(supply, others)
@@ -197,8 +198,9 @@ class LinkBidder:
 
 
 def _opening(links: Collection[str], logs: Mapping[str, float], power: float) -> Costs:
-    """Return the fraction of the budget to spend on each link in the first round. ``logs`` holds the
-    logarithms of the unscaled bids. If it is empty, the budget is split evenly.
+    """Return the fraction of the budget to spend on each link in the first round.
+
+    ``logs`` gives the bids' relative sizes as logarithms. If it is empty, the budget is split evenly.
     """
     costs = {j: math.exp(power * logs.get(j, 0.0)) for j in links}
     total = math.fsum(costs.values())

@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 Link = str
 Costs = dict[Link, float | None]
 
-# The cost of a tiny bid that secures a link for which nobody else pays. It only needs to be positive.
+# What an agent spends to win a link on which nobody else bids money. Any positive amount would do.
 TOKEN = 1e-12
-# The bound on the variable of the best-response search, logit(bandwidth / supply). Beyond this bound, the
-# bandwidth is effectively the whole supply or zero.
+# The best-response search runs over z = logit(bandwidth / link capacity), and this constant limits |z|.
+# Beyond it, the bandwidth is effectively zero or the whole capacity.
 FAR = 700.0
-# The result of an exponentiation that overflows. It is small enough that sums of such results, and a product
-# of two, stay finite.
+# The finite stand-in for a power that overflows. Adding such values, or multiplying two of them, still gives
+# a finite number.
 _HUGE = 1e150
 
 
@@ -39,8 +39,8 @@ def raised(base: float, exponent: float) -> float:
 
 
 def pooled(costs: Iterable[float | None], power: float) -> float:
-    """Merge several bids into one bid equal to their sum, and return its cost, given their separate
-    ``costs``.
+    """Return what the sum of several bids would cost if placed as a single bid. ``costs`` holds the cost of
+    each separate bid.
 
     A bid b costs b^power, so the result is (sum of cost^(1/power))^power.
     """
@@ -60,8 +60,9 @@ def share(cost: float, price: float, supply: float, power: float) -> float:
 
 
 def affordable(prices: Iterable[float], power: float) -> float:
-    """Return the bandwidth x that an agent can afford on all its links, if each link charges price
-    * x^power.
+    """Return the bandwidth that an agent can afford on all its links together, with its budget of 1.
+
+    For a bandwidth x, each link charges price * x^power.
     """
     return raised(math.fsum(prices), -1.0 / power)
 
@@ -93,8 +94,10 @@ class Offer(NamedTuple):
 
 
 def most(offers: Iterable[Offer], power: float) -> float:
-    """Return the maximum bandwidth (a supremum) that an agent can get on all these links at once, while the
-    competing bids stay fixed.
+    """Return the most bandwidth that an agent could get by changing only its own bids.
+
+    The agent must get this bandwidth on every one of these links. The value is a supremum, so it may not be
+    attainable.
 
     The budget limits the amount on contested links. On other links, any positive bid buys the whole supply.
     """
@@ -182,8 +185,8 @@ def best_response(
     else:
         costs |= dict(zip(contested, paid, strict=True))
     tokens = [j for j, cost in costs.items() if cost is None and not fits(j, costs)]
-    # Place a tiny bid on each link that would refuse a request for free use. Pay for these bids from any
-    # spare budget, or else by reducing all other bids.
+    # A zero-price link can be used without paying only if all requests fit its capacity. Where they do not,
+    # secure the link with a tiny bid. Pay for it from any spare budget, or else by reducing all other bids.
     if tokens:
         payers = [capped] if capped else contested
         spent = math.fsum(costs[j] or 0.0 for j in payers)

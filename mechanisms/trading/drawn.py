@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return each link's price q in every recorded round. An amount x of the link costs q x^(1 - rho)."""
+    """Return each link's price in every recorded round.
+
+    At price q, a bandwidth x costs q x^(1 - rho), where rho is the exponent of the welfare function.
+    """
     found = {}
     for i, own in game.private.items():
         for link in own["holds"]:
@@ -35,8 +38,8 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the fraction of each link's capacity in use, for every round in which all the links' users
-    recorded their bandwidth.
+    """Return the fraction of each link's capacity in use, per round. A round is skipped unless every user of
+    the links recorded its bandwidth.
     """
     there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)

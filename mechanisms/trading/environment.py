@@ -113,8 +113,8 @@ class BandwidthSection(Section):
         return self
 
     def _coefficients(self) -> dict[str, dict[str, float]]:
-        """Return how much of each link one job needs, as ``{agent: {link: amount}}``. Zero amounts are left
-        out, as are agents that list their links without amounts.
+        """Return each agent's resource needs per job (its unit of work), as ``{agent: {link: amount}}``. Omit
+        zero amounts, and agents that list their links without amounts.
         """
         tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
         return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}
@@ -180,8 +180,8 @@ def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
 
 
 def holders_of(needs: Needs, *, hosted: bool) -> dict[str, str]:
-    """Return the agent that manages each link, leaving out unused links. With ``hosted`` it is the link's
-    user with the smallest id; otherwise it is a separate agent named after the link.
+    """Choose an agent to manage each link that is in use. If ``hosted`` is true, choose the link's user with
+    the smallest id. Otherwise each link gets a dedicated agent, named after the link.
     """
     users: dict[str, list[str]] = {}
     for i, own in needs.items():
@@ -216,8 +216,8 @@ class Bandwidth(Environment):
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
 
     def why_indivisible(self, game: Game) -> str:
-        """Return the reason why link capacities cannot be divided when the graph splits into components: each
-        link belongs to only one component.
+        """Explain why link capacities cannot be divided among the components of a partitioned network. Each
+        link already serves only the component of its managing agent.
         """
         return "a link already serves only the component of the agent that holds it"
 
@@ -240,9 +240,10 @@ class Bandwidth(Environment):
         }
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
-        """Return the communication graph and whether it is directed. Each agent is adjacent to the agents
-        that manage the links it needs. A generated graph also gets edges between managing agents to make it
-        connected.
+        """Return the communication graph and whether it is directed.
+
+        Each link has a managing agent, which is adjacent to the link's users. A generated graph also gets
+        edges between managing agents to make it connected.
 
         Raises:
             Invalid: if an agent cannot reach a needed link in the given graph.

@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 
 # The allowed rounding error when checking that the costs of an agent's bids add up to its budget of 1.
 SPENT = 1e-9
-# The fraction by which a link's load may exceed its capacity through rounding. Computing shares takes high
-# powers, which amplify rounding, when the welfare exponent rho is near 1.
+# The fraction by which rounding may push a link's load above its capacity. Rounding errors grow when the
+# welfare exponent rho is near 1, because shares are computed with the power 1 / (1 - rho).
 ROUNDING = 1e-12
-# The relative gain reported for an agent that has no bandwidth but could get some. It stands for infinity,
-# which JSON cannot store.
+# A stand-in for infinity, which JSON cannot store. It is reported as the relative gain of an agent that has
+# no bandwidth but could get some.
 ENDLESS = 1e300
 
 
@@ -146,8 +146,8 @@ def power_mean(amounts: list[float], rho: float) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield checks that welfare is optimal and the bids are an equilibrium, both within the stopping
-    tolerance, and that the agents' budgets and the links' supplies are respected.
+    """Yield the checks of optimal welfare, equilibrium, agents' budgets and link capacities. The first two
+    allow an error up to the stopping tolerance.
     """
     tolerance = found.tolerance
     group = "outcome against the planner's optimum"

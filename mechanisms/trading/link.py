@@ -16,8 +16,9 @@ if TYPE_CHECKING:
 
 # The rounding error allowed when checking that a bid's cost is within the bidder's budget of 1.
 BUDGET = 1e-9
-# The smallest weight that a valid bid may have in a link's price update. A bidder splits a total weight of 1
-# over its links, and an honest one would need half a million links to go below this limit.
+# Each bid carries a weight for the link's price update, and bids with a weight below this limit are rejected.
+# A bidder's weights add up to 1 over its links, so an honest bidder would reach the limit only with half a
+# million links.
 LIGHTEST = 1e-6
 LARGEST = 1e145
 
@@ -57,8 +58,8 @@ class LinkMarket:
             self._fall_back()  # momentum overshoots when asynchronous bids respond to stale prices
 
     def _fall_back(self) -> None:
-        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
-        nothing.
+        """Switch to the safer price update without momentum. This applies only if the scenario leaves the
+        choice open (``mechanism.response = "auto"``).
         """
         if self._automatic:
             self._rule = Curvature(self._supply, self._power, momentum=False)
@@ -88,17 +89,17 @@ class LinkMarket:
         most = self._supply / coefficient * (1.0 + FITS)
         if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= most):
             return False
-        # Reject bids with numbers so extreme that later computations could overflow. The bidder's previous
-        # bandwidth, ``claim``, has no lower bound: honest agents may get almost nothing when the welfare
-        # exponent rho is near 1.
+        # Reject bids with numbers so extreme that later computations could overflow. But accept a tiny
+        # ``claim`` (the bandwidth that the bidder got last round): honest agents may get almost nothing when
+        # the welfare exponent rho is near 1.
         worth = [raised(amount, -self._power), max(raised(claim, self._rho), 1.0) if claim else 1.0]
         if coefficient != 1.0:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
     def hear(self, bids: Mapping[str, Sequence[Any]]) -> None:
-        """Update the link's price from one round's bids. Each bid also states the amount that its bidder got
-        in the previous round, which is used to test that round for convergence.
+        """Update the link's price from one round's bids, and test whether the previous round had converged.
+        The test lags by a round because bidders report what they received with their next bid.
 
         Args:
             bids: agent -> (cost or None, affordable amount, weight, previous amount). If needs have
@@ -117,8 +118,8 @@ class LinkMarket:
         if rest:
             rest.remove(top)
         self._paid, self._rest = pooled(costs, self._power) / size, pooled(rest, self._power)
-        # Detect opening bids, which can be read twice in asynchronous mode. They ask for a placeholder
-        # bandwidth of 1, which the price update must not treat as real demand.
+        # An agent's first bid asks for a placeholder bandwidth of 1, which must not count as real demand. In
+        # asynchronous mode the link may read that bid again later, so recognise it by its content.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
             self._price = self._paid  # opening bids do not respond to any price yet
@@ -129,7 +130,9 @@ class LinkMarket:
                 self._price = max(self._price, WORTHLESS * least)
 
     def _read(self, bid: Sequence[Any]) -> BidderDemand:
-        """Return a bid as a ``BidderDemand``, with its amount converted from jobs to units of this link."""
+        """Parse a bid into a ``BidderDemand``. The bid counts demand in the bidder's jobs, so convert it to
+        units of this link's capacity.
+        """
         coefficient = _coefficient(bid)
         return BidderDemand(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
 
@@ -166,7 +169,7 @@ class LinkMarket:
 
 
 def _coefficient(bid: Sequence[Any]) -> float:
-    """Return how much of the link one job of the bidder needs."""
+    """Return how many units of the link the bidder needs per job, its unit of work."""
     return float(bid[4]) if len(bid) > 4 else 1.0
 
 
@@ -191,8 +194,8 @@ class HostedLinks:
             link.state = own
 
     def _fall_back(self) -> None:
-        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
-        nothing.
+        """Switch to the safer price update without momentum. This applies only if the scenario leaves the
+        choice open (``mechanism.response = "auto"``).
         """
         for link in self._links.values():
             link._fall_back()
@@ -224,12 +227,14 @@ class HostedLinks:
 
     @property
     def prices(self) -> dict[str, float]:
-        """Each link's price in the second to last round, the latest whose outcome is fully known."""
+        """Each link's price one round before the latest bids. The outcome of the latest round is not yet
+        fully known.
+        """
         return {name: link.was for name, link in self._links.items()}
 
     @property
     def settled(self) -> bool:
-        """Whether all links that this agent manages had converged in the second to last round, the latest
-        whose outcome is fully known.
+        """Whether all links that this agent manages have converged. The answer lags by one round, because the
+        outcome of the latest round is not yet fully known.
         """
         return all(link.settled for link in self._links.values())

@@ -27,11 +27,12 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# A bound that keeps prices from overflowing. A link's supply^(1 - rho), for the welfare exponent rho, may be
-# at most exp(LARGEST), which leaves room in a double for sums and squares.
+# A limit that keeps prices from overflowing. Prices depend on capacity^(1 - rho), where rho is the welfare
+# exponent. The logarithm of that power may be at most LARGEST, so that sums and squares still fit into a
+# double.
 LARGEST = 300.0
-# The welfare exponent rho must stay at least this far below 1. Otherwise the bandwidths that agents can
-# afford at early prices do not fit into doubles.
+# The welfare exponent rho must stay at least this far below 1. Demand is price^(-1 / (1 - rho)), which would
+# otherwise leave the range of doubles in the early rounds.
 NEAREST = 0.005
 # To avoid underflow, two agents' shares of a link may differ by a factor of at most exp(_WIDEST).
 _WIDEST = 400.0
@@ -98,8 +99,8 @@ class TradingPost(Mechanism):
                 size = math.log(tables.get(i, {}).get(link, 1.0))
                 sizes.setdefault(link, []).append(size)
                 logs += [size, math.log(links[link]) - size]
-        # Keep rho further from 1 if the users of a link have widely different needs. A user's share of the
-        # link is proportional to need^(-1 / (1 - rho)), which could otherwise underflow.
+        # A user's share of a link is proportional to need^(-1 / (1 - rho)), where rho is the welfare
+        # exponent. To avoid underflow, require rho to be further from 1 when the users' needs differ widely.
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
         # Allow for bandwidths as small as a link's capacity divided by the number of agents.
@@ -161,7 +162,8 @@ class TradingPost(Mechanism):
 
 
 def check_stopping(spec: Scenario) -> None:
-    """Require the ``counters`` stopping rule and a relative tolerance.
+    """Reject stopping settings that the trading post does not support. It needs ``stopping.rule =
+    "counters"`` and a relative tolerance.
 
     Raises:
         Invalid: for any other ``stopping.rule``, or if ``stopping.scale`` is set.

@@ -36,8 +36,8 @@ def links_of(own: Mapping[str, PrivateInput]) -> dict[str, float]:
 
 
 def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
-    """Return the links that each bidder needs. A bidder's entry is () if the agent that manages one of those
-    links has left or is not its neighbour.
+    """Return the links that each bidder needs. A bidder gets () if one of its links is unreachable, because
+    the link's managing agent has left or is not a neighbour.
     """
     return {
         i: tuple(own["needs"])
@@ -82,8 +82,8 @@ def solve(
     rho: float,
     coefficients: Mapping[str, Mapping[str, float]] | None = None,
 ) -> tuple[dict[str, float], dict[str, float]]:
-    """Return the agents' unique welfare-maximising bandwidths, and link prices at which they demand those
-    bandwidths. The welfare exponent rho must be below 1.
+    """Return the unique welfare-maximising bandwidths, and the link prices that support them as a market
+    equilibrium. The welfare exponent rho must be below 1.
 
     Args:
         coefficients: agent -> link -> how much of it one job needs; without them, 1.

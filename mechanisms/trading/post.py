@@ -48,14 +48,17 @@ class Post:
         return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
 
     def _weigh(self, agent: str, link: str, cost: float | None) -> float:
-        """Return a bid's cost in a form that is comparable between agents with different needs.
+        """Normalise a bid's cost, so that bids can be compared between agents that need different amounts of
+        the link.
 
         The result is what the same bid would cost an agent that needs one unit of the link per job.
         """
         return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
 
     def _offer(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
-        """Return a link's supply and the other agents' bids on it, measured in jobs of ``agent``."""
+        """Return the link capacity and the competing bids that ``agent`` faces. Both are rescaled so that one
+        unit of the link is what the agent needs for one job.
+        """
         others = pooled((self._weigh(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
         need = self._need(agent, link)
         return Offer(self.supplies[link] / need, others * raised(need, self.rho))

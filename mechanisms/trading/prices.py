@@ -20,11 +20,11 @@ from vicinal.mechanisms.trading.bids import raised
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# A link's price drops to 0 when the fraction SLACK of its capacity is unused and every bid on it costs less
-# than WORTHLESS.
+# Thresholds for setting an underused link's price to 0. More than the fraction SLACK of its capacity must be
+# unused, and every bidder must spend less than WORTHLESS on it.
 SLACK, WORTHLESS = 1e-6, 1e-9
-# Requests to use a link for free may exceed its supply by this fraction, so that they are not refused when
-# the link is exactly full.
+# Demand for a zero-price link may exceed its capacity by this fraction. Without this margin, rounding could
+# make an exactly full link refuse its users.
 FITS = 1e-9
 ROUNDING = 1e-12
 
@@ -67,8 +67,10 @@ class Rule(Protocol):
 
 
 class Response:
-    """A price rule that posts the price implied by the bids. It multiplies the link's price by (demand /
-    supply)^power in each round.
+    """A multiplicative price update: a link's next price is the one that its bidders just paid. This raises
+    the price if demand exceeds supply, and lowers it otherwise.
+
+    Each round multiplies the price by (demand / supply)^power.
 
     By Jensen's inequality with weights q_j / P_i, this minimises an upper bound on the dual objective that is
     tight at the previous prices. The objective therefore never rises, and prices converge from any positive
@@ -94,8 +96,8 @@ class Response:
 
 
 class Curvature:
-    """A price update rule that lets a link's price fall to 0 and rise again, because its steps are not
-    proportional to the price.
+    """A price update that sets a link's price so that predicted demand equals supply. Unlike a multiplicative
+    update, it can take the price to 0 and raise it again.
 
     For any weights w_ij > 0 that add up to 1 over an agent's links, convexity bounds phi(P_i) by the sum over
     j of w_ij phi(P_i + (q_j - previous q_j) / w_ij). The bound is tight at the previous prices and separates
@@ -109,7 +111,7 @@ class Curvature:
 
     def __init__(self, supply: float, power: float, *, momentum: bool) -> None:
         self._supply, self._power, self._momentum = supply, power, momentum
-        # Nesterov momentum needs the last price before extrapolation, and its parameter theta.
+        # The state for Nesterov momentum: (the last price before momentum was added, the momentum parameter).
         self.memory: tuple[float, ...] = (math.nan, 1.0)
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
@@ -138,9 +140,9 @@ class Curvature:
         budgets = [raised(one.amount, -power) for one in wanted]
         sides = [_side(total, one.cost, 1.0 / one.weight) for total, one in zip(budgets, wanted, strict=True)]
         sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
-        # Start Newton's method at the highest price that any bidder saw, where all ``terms`` are positive.
-        # Bidders may have seen stale prices in asynchronous mode. The price seen equals the bid's cost times
-        # the sum of the prices of the bidder's links.
+        # Start Newton's method at the highest price that any bidder saw for this link, because every bidder's
+        # predicted demand is defined there. In asynchronous mode a bidder may have seen a stale price.
+        # Recover that price from its bid, as (fraction of budget spent here) * (total price of its links).
         start = max(
             price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
         )
@@ -150,8 +152,8 @@ class Curvature:
         for _ in range(100):
             terms = [(rest + x * slope, slope) for rest, slope in sides]
             least = min(term for term, _ in terms)
-            # Through rounding, the trial price x is so low that an entry of ``terms`` is not positive. Move x
-            # back towards its starting value.
+            # Rounding has pushed the trial price x so low that a bidder's predicted total price is not
+            # positive. Its demand is then undefined, so move x back towards the starting price.
             if not least > 0.0:
                 x = 0.5 * (x + start)
                 continue
@@ -171,8 +173,8 @@ class Curvature:
 
 
 def _side(total: float, cost: float, slope: float) -> tuple[float, float]:
-    """Predict the sum of a bidder's link prices as a linear function of this link's price. Return the
-    intercept and the slope.
+    """Predict how the total price of a bidder's links changes with this link's price. The prediction is
+    linear; return its intercept and slope.
 
     They are P - q / w and 1 / w, for the total price P, the link's previous price q and the bid's weight w.
     The cost of the bid is q / P.

@@ -1,5 +1,5 @@
-"""Wrap a bare protocol, which is a user's generator function without a mechanism class, so that the runner
-can record, plot and sweep it like any mechanism.
+"""Present a user's generator function (a bare protocol) as a mechanism. The runner can then record it, plot
+it and use it in parameter sweeps.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ class BareProtocol(Mechanism):
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        # Do not list a function defined in ``__main__``. Other processes cannot import it, but must still be
-        # able to open the stored run.
+        # Do not declare a function from ``__main__`` as a required import. Other processes cannot import it,
+        # so they would fail to open the stored run.
         function = spec.mechanism.function
         return {} if function.startswith("__main__:") else {"mechanism.function": function}
 

@@ -1,5 +1,5 @@
-"""The default evaluation of a finished run. It serves mechanisms that declare which result fields form their
-outcome, and define no ``judge`` method of their own.
+"""The default evaluation of a finished run, for mechanisms without a ``judge`` method of their own. Such a
+mechanism must declare which result fields form its outcome.
 """
 
 from __future__ import annotations

@@ -18,14 +18,17 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# The key of the public rules that enables capacity scaling. Its value is {"key": the name of the rule that
-# holds the capacity, "agents": the total number of agents}.
+# If the agents' public settings contain this key, each component of a partitioned network uses only its share
+# of the capacity. The value is {"key": the name of the capacity setting, "agents": the total number of
+# agents}.
 MEMBERS_SHARE = "members_share"
 
 
 def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
-    """Return the public rules with the capacity scaled to a connected component of this size. Rules that do
-    not ask for scaling, or are already scaled, are returned unchanged.
+    """Reduce the capacity in the public settings (``rules``) to the share of a network component with
+    ``members`` agents.
+
+    Settings that do not ask for this, or are already reduced, are returned unchanged.
 
     Raises:
         ValueError: if there are more members than the scenario has agents.
@@ -43,8 +46,10 @@ def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
 def start_protocol(
     factory: Callable[[AgentConfig, Any], Protocol], part: AgentConfig, resume: Any
 ) -> Protocol:
-    """Start an agent's protocol. If the public rules enable capacity scaling, the protocol allocates only the
-    share of the agent's connected component; otherwise it allocates the full capacity.
+    """Start an agent's protocol with the capacity that it may allocate.
+
+    By default this is the full capacity. With ``recovery.capacity = "members"``, it is the share of the
+    agent's connected component.
     """
     return _run_on_share(factory, part, resume) if MEMBERS_SHARE in part.rules else factory(part, resume)
 

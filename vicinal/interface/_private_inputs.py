@@ -76,7 +76,9 @@ class PrivateInputs(Environment):
 
 
 def _find_input_type(mechanism: type) -> Any:
-    """Return the ``T`` of a subclass of ``DirectMechanism[T]``, or ``Any`` if it has none."""
+    """Return the type of private input that a mechanism declares by subclassing ``DirectMechanism[T]``, or
+    ``Any`` if it declares none.
+    """
     for owner in mechanism.__mro__:
         for base in vars(owner).get("__orig_bases__", ()):
             direct = DirectMechanism in getattr(get_origin(base), "__mro__", ())

@@ -61,8 +61,8 @@ class Check:
         return found
 
     def within(self, tolerance: float) -> Check:
-        """Return a copy of the check that passes or fails by the given tolerance. A check that does not
-        compare a number with a tolerance is returned unchanged.
+        """Re-evaluate this check with another tolerance, and return the result as a copy. A check that has no
+        numeric tolerance is returned unchanged.
         """
         if self.number is None or self.tolerance is None or self.verdict not in ("pass", "fail"):
             return self
@@ -91,5 +91,5 @@ def inapplicable(name: str, reason: str) -> Check:
 
 
 def unchecked(name: str, reason: str, number: float | None = None, tolerance: float | None = None) -> Check:
-    """Return a check that applies but that the available data cannot decide."""
+    """Return an undecided check: the property should hold, but the data to verify it is missing."""
     return Check(name, "not checked", number, tolerance, reason)

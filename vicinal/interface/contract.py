@@ -93,8 +93,8 @@ class Contract(Protocol[View]):
         ...
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return an upper bound on the distance between the newest messages and the older ones that the agent
-        still uses for its predictions. The norm is that of ``residual``.
+        """Return an upper bound on how much the messages in the agent's history differ from the newest ones.
+        The distance is measured in the same norm as in ``residual``.
 
         Learning dynamics with memory need this. Together, the agents' bounds must cover every message entry.
 

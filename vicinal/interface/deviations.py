@@ -37,8 +37,8 @@ class DeviationModel:
         raise NotImplementedError
 
     def naive(self, game: Game, liars: Mapping[AgentId, Any]) -> Mapping[AgentId, float]:
-        """Return the payoffs that the deviating agents would get under a naive allocation rule without the
-        mechanism's incentives. The mapping is empty if the mechanism defines no such baseline.
+        """Return the deviating agents' payoffs under a naive allocation rule, as a baseline that lacks the
+        mechanism's incentives. Return an empty mapping if the mechanism defines no baseline.
         """
         return {}
 

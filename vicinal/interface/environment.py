@@ -56,8 +56,10 @@ class Environment:
         return {"capacities": list(capacities.values())}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
-        """Convert a Python caller's labelled values, such as each agent's value for each named good, into the
-        scenario's per-agent entries (``agent_table``).
+        """Convert a table of values passed from Python into one scenario entry per agent. For example, the
+        table may give each agent's value for each named good.
+
+        The entries belong in the scenario table that ``agent_table`` names.
 
         By default a single column is the entry itself, and several become lists in one common order.
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
@@ -78,8 +80,8 @@ class Environment:
         raise NotImplementedError(f"environment {self.kind!r} has no build()")
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
-        """Return the scenario sections to store in the run's ``resolved.json``, with explicit values in place
-        of any that were sampled or read from other files.
+        """Return the scenario sections with all sampled or externally loaded values written out. They are
+        stored in the run's ``resolved.json``.
 
         Loading them again must give the same private inputs. By default the sections are stored as given,
         which is enough unless ``build`` reads other files.
@@ -97,14 +99,14 @@ class Environment:
         return game.among(agents)
 
     def why_indivisible(self, game: Game) -> str | None:
-        """Explain why the capacity cannot be divided among the components of a split network in proportion to
-        their sizes. Return None if it can be divided.
+        """Return None if the components of a partitioned network can share the capacity in proportion to
+        their sizes. Otherwise return the reason why they cannot.
         """
         return None if self.capacity_rule else f'environment.kind = "{self.kind}" has no common capacity'
 
     def capacity_use(self, game: Game, results: Results) -> Mapping[str, tuple[float, float]]:
-        """Map each resource to a pair: the amount that the agents in ``results`` use, and the resource's
-        capacity in the whole game.
+        """Return (amount used, capacity) for each resource. The amount counts only the agents in ``results``,
+        while the capacity is that of the whole game.
 
         It is called for each component of a split network. By default the resources are the legend's links.
         """
@@ -141,8 +143,9 @@ class Environment:
         return "[environment]  private", own
 
     def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
-        """Return display names for the entries of outcome vectors, in the format of ``Legend.names``. This
-        covers names that appear in the scenario but are not sent to the agents.
+        """Return the scenario's names for the entries of outcome vectors, for display.
+
+        This supplies names that the agents never receive. The format is that of ``Legend.names``.
         """
         return {}
 

@@ -107,8 +107,8 @@ def listed(names: Sequence[str], most: int = 8) -> str:
 
 
 def not_everybody(key: str, given: Collection[str], agents: Sequence[str], each: str) -> list[Problem]:
-    """Return errors for the unknown and missing agents in a scenario table that needs exactly one entry per
-    agent. ``each`` describes the expected entry in the error message.
+    """Check that a scenario table has exactly one entry per agent, and return errors for unknown or missing
+    agents. ``each`` describes the expected entry in the error message.
     """
     problems = [
         Problem(

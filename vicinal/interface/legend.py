@@ -56,8 +56,10 @@ class Quantity:
 
     @property
     def off(self) -> float | None:
-        """The largest difference between a final value and its reference value in ``targets``, or None
-        without targets. If ``relative`` is set, it is divided by the largest absolute target.
+        """The largest error of the final values against their reference values (``targets``), or None if
+        there are none.
+
+        If ``relative`` is set, the error is divided by the largest absolute reference value.
         """
         wanted = {name: self.targets[name] for name, x in self.values.items() if x and name in self.targets}
         if not wanted:

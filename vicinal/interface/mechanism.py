@@ -156,8 +156,10 @@ class Mechanism:
 
     @property
     def _declared_outcome(self) -> OutcomeSpec | None:
-        """The ``outcome`` attribute if it is an ``OutcomeSpec``, and None otherwise. Subclasses written for
-        version 0.1 may use that attribute name for something else.
+        """The mechanism's declaration of its outcome fields, or None if it has none.
+
+        An ``outcome`` attribute that is not an ``OutcomeSpec`` is ignored, because subclasses written for
+        version 0.1 may use that name for something else.
         """
         return self.outcome if isinstance(self.outcome, OutcomeSpec) else None
 
@@ -169,15 +171,18 @@ class Mechanism:
         return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
 
     def silent(self, rules: Rules) -> bool:
-        """Return whether a run is complete even if its agents recorded no per-round measurements."""
+        """Return whether this mechanism's agents may finish a run without recording any per-round
+        measurements.
+        """
         return self._declared_outcome is not None and not self._bundled
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the contents of an earlier version's ``result.json`` with the current keys added."""
+        """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
         return dict(found)
 
     def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
-        """Return the recorded measurements, without any rounds after the one that determined the outcome.
+        """Return the recorded measurements up to the round that determined the outcome. Later rounds are
+        dropped.
 
         Args:
             found: the contents of ``result.json``.

@@ -81,8 +81,9 @@ class OutcomeSpec:
     payment: Column | None
     allocation: Column | None = Column("allocation")
     extra: tuple[Column, ...] = ()
-    # For outcomes other than amounts of goods: the ``module:function`` that lays out the outcome table. It
-    # takes (game, components) and returns one ``_ColumnLayout`` per column.
+    # The import path (``module:function``) of a custom layout for the outcome table, used when outcomes are
+    # not amounts of goods. The function takes (game, components) and returns one ``_ColumnLayout`` per
+    # column.
     _layout: str = field(default="", repr=False)
 
     @property
@@ -93,8 +94,8 @@ class OutcomeSpec:
 
 @dataclass(frozen=True)
 class _ColumnLayout:
-    """A description of how to display the ``Result`` attribute named ``key`` as a column of the outcome
-    table.
+    """The display settings for one column of the outcome table. ``key`` names the ``Result`` attribute that
+    holds the column's data.
 
     Attributes:
         names: the names of a vector's entries, or of the options that a choice or an action indexes.

@@ -94,7 +94,8 @@ def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
     attribute = "FAMILIES" if kind == "mechanisms" else kind.upper()
     mechanisms = import_module(_BUNDLED)
     for folder in sorted(module.name for module in pkgutil.iter_modules(mechanisms.__path__) if module.ispkg):
-        # Search by path, because a search by the full module name would import the package.
+        # Look for the folder's ``mechanism`` module by file path. Looking it up by its dotted name would
+        # import the whole package.
         if PathFinder.find_spec("mechanism", [f"{path}/{folder}" for path in mechanisms.__path__]) is None:
             continue  # the folder holds shared code and no mechanism
         package = import_module(f"{_BUNDLED}.{folder}")
@@ -163,8 +164,8 @@ def environment(kind: str) -> Environment:
 
 
 def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> None:
-    """Give a plugin a default name and a default pydantic model for its scenario settings, unless it declares
-    its own.
+    """Fill in what a plugin does not declare itself: its name, and the pydantic model for its scenario
+    settings.
 
     The default name is the one used to look the plugin up. The model is derived from the plugin's annotated
     attributes.
@@ -178,8 +179,8 @@ def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> Non
 
 
 def sections(name: str) -> tuple[type[Section], ...]:
-    """Return the pydantic models with which the registered plugins validate the scenario section ``name``
-    (``environment`` or ``mechanism``), without duplicates.
+    """Return the distinct pydantic models that the registered plugins define for one scenario section.
+    ``name`` is ``environment`` or ``mechanism``.
     """
     if name == "environment":
         return tuple(dict.fromkeys(environment(kind).section for kind in kinds()))
@@ -223,8 +224,9 @@ def _made(place: _Place, kind: type[Any]) -> Any:
 
 
 def heavy(module: str) -> str | None:
-    """Find a slow-loading dependency (see ``HEAVY``) that a module imports at top level, directly or through
-    other modules of its package. Return None if there is none.
+    """Return a slow-loading package (one of ``HEAVY``) that importing this module would load, or None.
+
+    The search follows top-level imports through the module's own package.
     """
     package, seen, todo = module.partition(".")[0], set[str](), [module]
     while todo:

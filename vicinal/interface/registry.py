@@ -1,5 +1,5 @@
-"""Find the protocol that a run's public rules select. Every agent imports this module, so protocols are
-imported only when they are needed.
+"""Find the protocol that an agent should run, given the settings that all agents share (the public rules).
+Protocols are imported on demand, because every agent loads this module.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 _ALLOCATE = ("goods.agent:allocate", "goods.free_play:allocate_freely")
 _NETWORK = ("network.agent.protocol:network", None)
-# The (synchronous, asynchronous) protocols of the mechanisms whose public rules do not name a protocol. Other
-# mechanisms name theirs under the key ``life``. Adding that key here would change the hash of the rules, and
-# so invalidate agents' saved recovery state.
+# Maps a mechanism's name to its (synchronous, asynchronous) protocols. Mechanisms not listed here name their
+# protocol in the agents' shared settings, under the key ``life``. The listed ones cannot: a new key would
+# change the hash of those settings, and so invalidate agents' saved recovery state.
 _LIVES: Mapping[str, tuple[str, str | None]] = {
     "private-goods": _ALLOCATE,
     "public-goods": _ALLOCATE,
@@ -28,8 +28,8 @@ _LIVES: Mapping[str, tuple[str, str | None]] = {
     "consensus": ("consensus.agent:consensus", "consensus.agent:consensus_freely"),
     **dict.fromkeys(("unicast", "multicast", "linear"), _NETWORK),
 }
-# Mechanism name -> the protocol that a deviating agent runs, called with (config, resume, strategy). It
-# covers mechanisms from ``_LIVES``.
+# Maps a mechanism's name to the protocol that its deviating agents run, called with (config, resume,
+# strategy). Only mechanisms whose honest protocol is listed in ``_LIVES`` appear here.
 _LYING: Mapping[str, str] = {
     **dict.fromkeys(("private-goods", "public-goods"), "goods.strategies:allocating"),
     "summary": "summary.strategies:scaling",
@@ -46,8 +46,8 @@ _TOGETHER: Mapping[str, str] = {
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
 }
-# The protocols whose message size bound must allow for a list of all agents' ids. Each process sends that
-# list while these protocols count the agents at the start.
+# These protocols begin by counting the agents, and each process then sends a list of its agents' ids. The
+# bound on message size must leave room for that list.
 _COUNTED = ("consensus.agent:consensus", "trading.agent:trading")
 
 
@@ -71,8 +71,10 @@ def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
 
 
 def lying(contract: Mapping[str, Any]) -> str:
-    """Return the import path of the protocol that a deviating agent runs. This serves the built-in mechanisms
-    whose public rules do not name their protocol under the key ``life``.
+    """Return the import path of the protocol that a deviating agent runs.
+
+    This covers only the built-in mechanisms listed in ``_LYING``, whose public rules do not name a protocol
+    under the key ``life``.
 
     Raises:
         ValueError: for a mechanism without strategies.
@@ -114,8 +116,8 @@ def block_of(
 
 
 def longest(part: AgentConfig, agents: int) -> int | None:
-    """Return an upper bound on the bytes that one agent sends per round when it runs in a group with the
-    other agents of its process. Return None if no bound is known.
+    """Return an upper bound on one agent's bytes sent per round, or None if no bound is known. The bound
+    applies when the agents of a process run together as a group.
 
     Args:
         part: the member's configuration.
@@ -126,8 +128,8 @@ def longest(part: AgentConfig, agents: int) -> int | None:
 
 
 def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """Return an upper bound on the bytes per round that a group of agents in one process sends jointly, in
-    addition to each agent's own data.
+    """Return an upper bound on the message overhead of a group of agents in one process, in bytes per round.
+    The overhead is what the group sends beyond each agent's own data.
     """
     return sum(len(i) + 2 for i in parts) if _life(next(iter(parts.values()))) in _COUNTED else 0
 

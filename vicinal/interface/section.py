@@ -16,8 +16,8 @@ class Section(BaseModel):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Convert the location of a pydantic error into a path of scenario keys. Return the path and the
-        model of the innermost TOML table on it.
+        """Find where in the scenario file a pydantic validation error occurred. Return the path of keys, and
+        the pydantic model of the innermost TOML table on that path.
 
         Pydantic's location may contain the tags of unions, which do not appear in the file.
         """
@@ -28,8 +28,8 @@ class Section(BaseModel):
 
 
 def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
-    """Convert the remaining part of a pydantic error location, inside a value of type ``kind``, into scenario
-    keys.
+    """Find where a pydantic validation error occurred inside a nested value of type ``kind``. ``rest`` is the
+    error's location relative to that value.
 
     Return the keys and the model of the innermost TOML table. The model is None if the path enters no table.
     """
@@ -54,8 +54,10 @@ def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ..
 
 
 def _derive_section(plugin: type, key: str) -> type[Section]:
-    """Build the pydantic model for the scenario section of a mechanism or environment. It has the field
-    ``key`` for the plugin's name, and one field per public annotated attribute of the class.
+    """Build a pydantic model for a plugin's scenario settings from the plugin's class.
+
+    Each public annotated attribute becomes a field. One more field, named by ``key``, holds the name of the
+    mechanism or environment.
     """
     fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
     for owner in reversed(plugin.__mro__):

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 SUPPLIERS = (2, 10, 100)
 CONSUMERS = (2, 4, 10, 30, 100, 300)
-# The value that Kuleshov and Vetta publish as the worst ratio of equilibrium to optimal welfare with one
-# consumer. The value is in fact the slope of the marginal cost in that worst case, not the ratio.
+# Kuleshov and Vetta give this number as the worst ratio of equilibrium to optimal welfare with one consumer.
+# That is a mistake: the number is the slope of the marginal cost at which the worst ratio occurs.
 PRINTED = math.sqrt(3.0) - 1.0
 SLOPES = (0.45, 0.55, 0.65, PRINTED, 0.8, 0.9, 1.0, 1.15)
 MANY = 1000  # With this many suppliers and one consumer, the welfare ratio falls below the published bound.
@@ -23,8 +23,8 @@ POWERS = (1.0, 1.25, 1.5, 2.0, 3.0)
 LINEAR = (0.5, 0.9, 0.99)
 # The numbers of suppliers and consumers in a large market that still runs in seconds.
 LARGE = (50, 200)
-# Rounds to equilibrium in a central reference simulation, by market and dynamics. None marks cases that are
-# skipped because they take minutes.
+# The expected number of rounds to reach equilibrium, by market and bidding dynamics. The counts come from a
+# centralised simulation. None marks a case that is skipped because it takes minutes.
 ROUNDS: dict[str, dict[str, int | None]] = {
     "worst, Q=10, R=2": {"posting": 11, "sequential": 40, "damped": 102},
     "worst, Q=100, R=10": {"posting": 16, "sequential": None, "damped": None},

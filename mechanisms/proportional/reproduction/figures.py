@@ -119,8 +119,8 @@ def _many(slope: float) -> float:
 
 
 def costs(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """Plot the ratio of equilibrium to optimal welfare for concave marginal costs, and for pricing rules with
-    an exponent above 1.
+    """Plot the ratio of equilibrium to optimal welfare in two variants of the market. In one, marginal costs
+    are concave. In the other, the price grows faster than linearly with the sum of bids.
     """
     left, right = figure.subplots(1, 2)
     monomial = of(runs, "monomial")

@@ -57,8 +57,9 @@ def market(valuations: list[Own], costs: list[Own]) -> dict[str, Own]:
 def crowded(
     suppliers: int, consumers: int, price: float, supply: float, exponent: float = 2.0, power: float = 1.0
 ) -> dict[str, Own]:
-    """Build a market whose equilibrium has the given ``price`` and ``supply`` per supplier. Suppliers have
-    the cost ``factor * s**exponent`` for an amount s, with the factor chosen to fit.
+    """Build a market with a prescribed equilibrium, in which each supplier sells ``supply`` at ``price``.
+
+    Supplying an amount s costs ``factor * s**exponent``. The factor is chosen to produce that equilibrium.
     """
     r, c = suppliers, power
     # This is the first consumer's equilibrium amount, divided by the number of suppliers.
@@ -74,8 +75,8 @@ def crowded(
 
 
 def worst(suppliers: int, consumers: int) -> dict[str, Own]:
-    """Build the market with this many suppliers whose equilibrium welfare comes closest to the proved lower
-    bound.
+    """Build the worst-case market for this number of suppliers. Its equilibrium welfare comes closest to the
+    proved lower bound.
     """
     supply, price = worst_market(suppliers)
     return crowded(suppliers, consumers, price, supply)
@@ -87,8 +88,10 @@ def monopsony(suppliers: int, slope: float) -> dict[str, Own]:
 
 
 def monomial(d: float) -> tuple[float, float, float]:
-    """Find the least efficient large market in which supplying an amount s costs a multiple of s^(1+1/d).
-    Return its price, its supply per supplier and its ratio of equilibrium to optimal welfare.
+    """Find the large market with the least efficient equilibrium when costs follow a power law.
+
+    Supplying an amount s costs a multiple of s^(1+1/d). Return the market's price, its supply per supplier
+    and its ratio of equilibrium to optimal welfare.
     """
 
     def ratio(p: float, s: float) -> float:
@@ -100,8 +103,10 @@ def monomial(d: float) -> tuple[float, float, float]:
 
 
 def smooth(c: float) -> tuple[float, float, float]:
-    """Find the least efficient large market with quadratic costs and the pricing rule (bid per unit)^c.
-    Return its price, its supply per supplier and its ratio of equilibrium to optimal welfare.
+    """Find the large market with the least efficient equilibrium under a nonlinear pricing rule.
+
+    The price is (sum of bids / total capacity)^c, and costs are quadratic. Return the market's price, its
+    supply per supplier and its ratio of equilibrium to optimal welfare.
     """
 
     def ratio(p: float, s: float) -> float:

@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
-# Tolerances for matching the published worst welfare ratios: SIX_DIGITS for 0.588727 with two suppliers, and
-# ALMOST for the limit 0.64, which is approximated with 100 suppliers.
+# Tolerances for comparing worst-case welfare ratios with the published ones. SIX_DIGITS applies to the ratio
+# for two suppliers, 0.588727. ALMOST applies to the limit for many suppliers, 0.64, which the runs
+# approximate with 100 suppliers.
 SIX_DIGITS, ALMOST = 1e-6, 1e-4
 MONOPSONY = (
     "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
@@ -32,8 +33,10 @@ def judge(runs: Sequence[MarketRun]) -> list[Claim]:
 
 
 def of(runs: Sequence[MarketRun], family: str, market: str | None = None) -> dict[float, float]:
-    """Return the welfare ratios of the runs in an experiment ``family``, optionally for one ``market``. The
-    keys are the values of the varied parameter, such as the number of consumers.
+    """Return one experiment's ratios of equilibrium to optimal welfare, keyed by the parameter that it varies
+    (such as the number of consumers).
+
+    ``family`` names the experiment, and ``market`` optionally selects one of its markets.
     """
     return {run.at: run.ratio for run in runs if run.family == family and market in (None, run.market)}
 
@@ -121,7 +124,7 @@ def _others(runs: Sequence[MarketRun]) -> Iterator[Claim]:
 
 
 def _rounds(runs: Sequence[MarketRun]) -> Iterator[Claim]:
-    """Check that round counts exceed those of the central reference simulation by at most 10 %."""
+    """Check that the runs need at most 10 % more rounds than a centralised simulation of the same markets."""
     for dynamics in ("posting", "sequential", "damped"):
         own = {run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics}
         if not own:

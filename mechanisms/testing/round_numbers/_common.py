@@ -38,8 +38,8 @@ class Sampler:
     def build_scenario(
         self, environment: dict[str, Any], *, hub: bool = False, **settings: Any
     ) -> dict[str, Any]:
-        """Return a scenario for this test problem. Agents communicate along a path or, if ``hub`` is true, in
-        one star for each link that they share.
+        """Return a scenario for this test problem. By default the communication graph is a path. If ``hub``
+        is true, the users of each shared link form a star instead.
         """
         path = {"nodes": self.agents, "edges": [list(edge) for edge in itertools.pairwise(self.agents)]}
         return {

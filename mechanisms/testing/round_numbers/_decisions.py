@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-# The allowed error in lottery probabilities. It is loose, because they are averages over finitely many
-# auctions.
+# The allowed error in the probabilities of a random assignment. It is large because the mechanism only
+# approximates them, by averaging over finitely many auctions.
 _LOTTERY_TOLERANCE = 0.02
 
 

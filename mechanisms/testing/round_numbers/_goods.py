@@ -93,8 +93,8 @@ def build_types(sampler: Sampler) -> Case:
         price = _find_monopoly_price(types, len(theta), cost)
     else:
         price = bisect(lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1])
-    # Scale money by the square of the factor that scales the good. The valuation's quadratic coefficient is
-    # fixed, so the two units cannot be chosen independently.
+    # Each change of units multiplies amounts by some factor f, and money by f^2. No other combination gives
+    # the same problem, because the valuation's quadratic term has a fixed coefficient.
     units = ((1e9, 1e18), (1e-6, 1e-12))
     return Case(sampler.name, scenario, {i: demand(price, t) for i, t in theta.items()}, units)
 

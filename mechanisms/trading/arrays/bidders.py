@@ -63,8 +63,8 @@ class Bidders:
         return np.column_stack([self._costs, self._amount[own], weight, claim])
 
     def hear(self, grants: Matrix) -> None:
-        """Evaluate the previous round and choose new bids. ``grants`` has shape (m, 5), and holds the link's
-        reply to each of the m bids.
+        """Process the links' replies: evaluate the previous round and choose new bids. ``grants`` has one row
+        per bid, with the five fields of the reply to that bid.
         """
         agents = self._agents
         prices, paid, rest, supply, fits = grants.T

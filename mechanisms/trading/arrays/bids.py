@@ -27,8 +27,8 @@ def raised(base: Vector, exponent: float) -> Vector:
 
 
 def pooled(links: Segments, costs: Vector, power: float) -> Vector:
-    """Merge the bids on each link into one bid equal to their sum, and return the cost of each merged bid. A
-    bid b costs b^power.
+    """Return, for each link, what the sum of its bids would cost if placed as a single bid. Costs do not
+    simply add up, because a bid b costs b^power.
     """
     top = links.max(costs, 0.0)
     parts = raised(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
@@ -36,8 +36,10 @@ def pooled(links: Segments, costs: Vector, power: float) -> Vector:
 
 
 def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """Return the maximum bandwidth (a supremum) that each agent can get on all its needed links at once,
-    while the competing bids stay fixed.
+    """Return the most bandwidth that each agent could get by changing only its own bids.
+
+    The agent must get this bandwidth on every link that it needs. The value is a supremum, so it may not be
+    attainable.
     """
     contested = others != 0.0
     cap = agents.min(np.where(contested, np.inf, supply))

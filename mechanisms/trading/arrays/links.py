@@ -34,9 +34,9 @@ class Links:
         self._price: Vector | None = None
         self.was = self._paid = self._rest = np.zeros(len(supply))
         self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)
-        # ``_dormant`` is each link's last price before the price fell to 0. The other two arrays serve
-        # Nesterov momentum: ``_before`` is the last price before extrapolation, and ``_theta`` the momentum
-        # parameter.
+        # The history that the price updates need, per link. ``_dormant`` is the last price before the link
+        # became free. ``_before`` is the last price before Nesterov momentum was added, and ``_theta`` is the
+        # momentum parameter.
         self._dormant = np.zeros(len(supply))
         self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
 
@@ -49,7 +49,7 @@ class Links:
         return np.column_stack([self._price, self._paid, self._rest, self._supply, self._fits])
 
     def hear(self, links: Segments, bids: Matrix, before: Matrix) -> None:
-        """Process the m bids of a round and update the prices.
+        """Process one round's bids and update the links' prices.
 
         Args:
             links: the link of each bid.
@@ -60,7 +60,8 @@ class Links:
         self._close(links, bids[:, 3], before)
         highest = np.flatnonzero(costs == links.max(costs)[links.owner])
         rest = costs.copy()
-        # Combine all bids on each link except the highest. If several tie for highest, leave out only one.
+        # Leave out each link's highest bid, to compute the competition that the highest bidder faces. In a
+        # tie, leave out only one bid.
         rest[highest[np.unique(links.owner[highest], return_index=True)[1]]] = 0.0
         self._paid = pooled(links, costs, self._power) / raised(self._supply, self._power)
         self._rest = pooled(links, rest, self._power)
@@ -77,8 +78,8 @@ class Links:
         self._price[wanted] = self._pushed(wanted, price, new) if pushed else new
 
     def _fall_back(self) -> None:
-        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
-        nothing.
+        """Switch to the safer price update without momentum. This applies only if the scenario leaves the
+        choice open (``mechanism.response = "auto"``).
         """
         if self._response == "auto":
             self._response = "curvature"

@@ -1,5 +1,5 @@
-"""Store the bids and links of a group of agents in arrays, and convert between these arrays and the messages
-exchanged with agents outside the group.
+"""The bids and links of a group of agents, stored in arrays for vectorised execution. This module also
+converts the arrays to and from messages for agents outside the group.
 """
 
 from __future__ import annotations
@@ -76,8 +76,10 @@ class MarketBatch:
         self._grants = np.zeros((0, 5))
 
     def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
-        """Return the bids of the group's k-th agent, keyed by the agent that manages the link. Unlike
-        ``LinkBidder.bids``, omit bids on links that the bidder manages itself.
+        """Return the bids that the group's k-th agent sends, keyed by recipient.
+
+        Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids``, this omits bids that the
+        agent would send to itself.
         """
         said: dict[AgentId, tuple[Any, ...]] = {}
         own = self._by_bidder.slices[k]
@@ -91,8 +93,8 @@ class MarketBatch:
         return tuple(_or_beta(cost) or 0.0 for cost in self._bids[self._by_bidder.slices[k], 0].tolist())
 
     def _fall_back(self) -> None:
-        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
-        nothing.
+        """Switch to the safer price update without momentum. This applies only if the scenario leaves the
+        choice open (``mechanism.response = "auto"``).
         """
         self._links._fall_back()
 
@@ -135,7 +137,8 @@ class MarketBatch:
         self._bids = self._bidders.bids()
 
     def close(self) -> tuple[ClosedRound, Flags]:
-        """Return the outcome of the latest fully known bidding round, and which agents had converged in it.
+        """Return the most recent complete outcome of a bidding round, and which agents had converged in that
+        round.
 
         That round is the second to last.
         """
@@ -145,7 +148,7 @@ class MarketBatch:
         return ClosedRound(*(column.tolist() for column in columns)), quiet
 
     def profile(self, closed: ClosedRound, k: int) -> Profile:
-        """Return the outcome of the bidding round ``closed`` for the group's k-th agent."""
+        """Extract the k-th agent's outcome from ``closed``, the group's outcome of one bidding round."""
         own = self._by_bidder.slices[k]
         bids = zip(self._wanted[own], closed.costs[own], strict=True)
         costs = {link: _or_beta(cost) for (link, _), cost in bids}
@@ -155,7 +158,9 @@ class MarketBatch:
     def measured(
         self, closed: ClosedRound, k: int
     ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
-        """Return the link prices, allocation and regret of the group's k-th agent in the round ``closed``."""
+        """Extract the k-th agent's link prices, allocation and regret from ``closed``, the whole group's
+        outcome of one bidding round.
+        """
         held, regret = self._by_holder.slices[k], closed.regret[k]
         own = self._parts[k].utility
         return (

@@ -20,8 +20,10 @@ _CROWDED = (-0.5, 0.4)  # values of rho whose tick labels would overlap others
 
 
 def lies(pairs: Sequence[Pair], path: Path) -> Path:
-    """Plot the bandwidth of agent 4 in Plaut's example against the welfare exponent rho, both when it reports
-    its needs truthfully and when it claims an extra link.
+    """Plot the effect of misreporting in the example from Plaut's paper, in which agent 4 claims a link that
+    it does not need.
+
+    The plot shows that agent's bandwidth with and without the misreport, against the welfare exponent rho.
     """
     played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
     rhos = [pair.rho for pair in played]

@@ -53,8 +53,10 @@ class Plaut:
     """The experiments that reproduce Plaut's results on equilibria, price curves and misreported needs."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Run Plaut's example for each welfare exponent rho, once truthfully and once with an agent claiming
-        an extra link. If ``wish.over`` is set, run only rho = 0 and maxmin, over an MQTT broker.
+        """Run the misreporting example from Plaut's paper for each welfare exponent rho. Run it once
+        truthfully, and once with an agent claiming an extra link.
+
+        If ``wish.over`` is set, the runs use an MQTT broker, and cover only rho = 0 and max-min fairness.
         """
         from vicinal.runner.api import run
 
@@ -102,8 +104,8 @@ class Plaut:
 
 
 def name_of(rho: float) -> str:
-    """Return the common prefix of the two run directories, truthful and misreporting, for the
-    exponent rho.
+    """Return the directory name prefix for the runs with welfare exponent rho. The truthful run and the
+    misreporting run share it.
     """
     return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
 

@@ -17,7 +17,7 @@ _METHODS = ("update", "spread", "state", "restore")
 
 
 def build(rule: str | Mapping[str, Any]) -> Learning:
-    """Create the learning dynamics that a scenario selects, with which an agent predicts its neighbours'
+    """Create the learning dynamics that a scenario selects. An agent uses them to predict its neighbours'
     messages.
 
     Args:

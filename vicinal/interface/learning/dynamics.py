@@ -50,7 +50,8 @@ class Learning(Protocol):
         ...
 
     def spread(self, agent: AgentId) -> float:
-        """Return the largest absolute difference between an agent's remembered messages and its newest one.
+        """Return how much a sender's stored past messages differ from its newest one, as the largest absolute
+        difference.
 
         If all remembered messages are within some distance of the equilibrium, then so are all future beliefs
         and, since the best response contracts, all future messages.
@@ -80,7 +81,9 @@ class Cournot:
         return said
 
     def spread(self, agent: AgentId) -> float:
-        """Return 0 as the distance between remembered and newest messages, since no older one is kept."""
+        """Return 0. This method measures how much stored past messages differ from the newest, and these
+        dynamics store none.
+        """
         return 0.0
 
     def state(self) -> tuple[()]:

@@ -110,8 +110,8 @@ class Strategy:
         return wanted
 
     def repeat(self, owed: Matrix, seen: StrategyContext) -> Matrix:
-        """Return the values that the agent relays to its neighbours. ``owed`` holds the values that an honest
-        agent would relay, and the result must have the same shape.
+        """Return the values that the agent forwards to its neighbours, which a strategy may falsify. ``owed``
+        holds the honest values, and the result must have the same shape.
         """
         return owed
 
