@@ -179,8 +179,10 @@ def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
 
 
 def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
-    """Build a scenario for the mechanism ``entry`` in which the agents share one resource of limited
-    capacity. If the mechanism cannot solve that problem, return a message with the reason.
+    """Build the scenario that one mechanism (``entry``) runs in a comparison. In it, the agents share one
+    resource of limited capacity.
+
+    If the mechanism cannot solve that problem, return a message with the reason instead.
     """
     kind = _environment_of(entry)
     if kind._sharing_keys is None:
@@ -192,8 +194,11 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
 
 
 def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
-    """Find the mechanisms to exclude from a comparison because they ignore the agents' minimum or maximum
-    allocations, which another mechanism obeys. Return the reason for each exclusion, by mechanism label.
+    """Find the mechanisms that would make a comparison unfair by ignoring the agents' minimum or maximum
+    allocations.
+
+    A mechanism is excluded only if another one obeys those bounds. Return the reason for each exclusion, by
+    mechanism label.
     """
     refused: _Problems = {}
     sections = {
@@ -209,8 +214,8 @@ def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
 def _swap_mechanisms(
     source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
-    """Return the base scenario and a variant of it for each mechanism to compare. The base scenario is loaded
-    only once, so that all mechanisms get the same inputs.
+    """Load a scenario and make a copy of it for each mechanism to compare. Return the original and the
+    copies. The scenario is loaded only once, so that all mechanisms get the same inputs.
     """
     arguments = {key: value for key, value in given.items() if value is not None}
     if named and not _is_scenario(source):
@@ -251,8 +256,9 @@ def _run_one(
 
 
 def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, Any]:
-    """Return one run's row of the comparison table. If the run's own scenario defines no utilities, the
-    welfare is computed with the utilities of the scenario ``valued``.
+    """Compute one run's metrics, such as welfare and payments, for the table that compares mechanisms.
+
+    If the run's own scenario defines no utilities, the welfare uses those of the scenario ``valued``.
     """
     outcome, welfare = loaded.family._declared_outcome, result.numbers.get("welfare")
     row: dict[str, Any] = {}

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-# Simulated runs with at least this many agents switch to lockstep, which steps the agents in turn without a
-# network. The simulated network is ten times slower (about 300 microseconds per agent and round), so a round
-# of that size would take more than a second.
+# Simulated runs with at least this many agents skip the simulated network and step the agents in turn
+# (lockstep). The simulated network is ten times slower: at about 300 microseconds per agent, one round would
+# take more than a second.
 LOCKSTEP_FROM = 4096
 
 
@@ -237,8 +237,8 @@ def _require_importable(loaded: LoadedScenario) -> None:
 
 
 def _check_place(chosen: Options) -> None:
-    """Reject the options for agent processes and brokers if the run is virtual or lockstep. Such a run stays
-    in this process and uses neither.
+    """Reject options such as ``--hosts`` and ``--broker`` for a simulated run (``--virtual`` or
+    ``--lockstep``). Such a run starts no agent processes and uses no broker.
 
     Raises:
         UserError: naming the options that contradict each other.
@@ -309,7 +309,8 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
-    # The result holds the collector's own list of warnings, not a copy, so it also gets later warnings.
+    # Share the list of warnings with the result instead of copying it, so that the result also includes
+    # warnings issued after this point.
     result = replace(result, notices=collector.notices)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:

@@ -136,8 +136,9 @@ _topic = lru_cache(maxsize=4096)(topics.Topic.parse)
 
 @lru_cache(maxsize=128)  # cached because a broadcast delivers the same payload to several agents
 def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
-    """Decode an MQTT payload, and return the round number and kind of each message in it. A malformed payload
-    gives the single pair (-1, kind of decoding error).
+    """Decode an MQTT payload, and return the round number and kind of each message in it.
+
+    A malformed payload gives a single pair: round -1 and the kind of decoding error.
     """
     try:
         return tuple((message.round, message.kind) for message in codec.decode_all(payload)[0])
@@ -383,8 +384,8 @@ async def run_in_processes(
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
     topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
-    # The launcher needs a scenario, so load a placeholder. It supplies only the broker and recovery settings;
-    # the agents' configurations come from ``parts``.
+    # The launcher needs a scenario, so load a placeholder. Only its broker and recovery settings are used,
+    # because the agents' configurations are passed separately.
     loaded = load_scenario("ring-12", [f"topology={topology}", "record.every=0", *overrides])
     with tempfile.TemporaryDirectory() as directory:
         settings = Settings(

@@ -115,7 +115,8 @@ def load(arguments: argparse.Namespace) -> LoadedScenario:
         origin = apply(data, arguments.overrides)
         loaded = resolve(place, json.dumps(data, default=str), data, origin)
     except ScenarioError as error:
-        # Errors from reading preference files mention scenario keys. Show this command's options instead.
+        # The error names keys of a scenario file, but the user gave command-line options. Replace each key
+        # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "")) from None
     loaded.graph.graph["notes"] = (*notes, *loaded.notes)

@@ -84,8 +84,9 @@ def _words() -> dict[str, Sequence[str]]:
 
 
 def _kind(action: argparse.Action, words: Mapping[str, Sequence[str]]) -> str | None:
-    """Return how to complete an argument's value: ``"file"``, ``"folder"``, or the key of a list of
-    candidates in ``words``. Return None if none of these applies.
+    """Decide what the shell should offer as completions for an argument's value.
+
+    Return ``"file"``, ``"folder"``, the key of a list of candidates in ``words``, or None if none applies.
     """
     if action.metavar == "SCENARIO":
         return "scenario"

@@ -45,7 +45,8 @@ def in_order() -> Iterator[None]:
 
 @contextlib.contextmanager
 def insisting() -> Iterator[None]:
-    """Propagate interrupts that Python would otherwise wrap or discard.
+    """Make sure that an interrupt such as Ctrl-C ends the command, even where Python would discard the
+    resulting exception or wrap it in another.
 
     Python wraps exceptions raised during class creation, and discards those raised in finalizers and some
     library callbacks. A command spends most of its first second in such code.
@@ -56,7 +57,8 @@ def insisting() -> Iterator[None]:
         if what.exc_type not in _SIGNAL_OF:
             before(what)
             return
-        # Resend the signal after a delay. An exception raised inside this hook would be discarded too.
+        # Python has discarded the exception of an interrupt such as Ctrl-C, so send the signal again. Delay
+        # it until this hook has returned, or the new exception would be discarded too.
         again.append(threading.Timer(0.05, os.kill, (os.getpid(), _SIGNAL_OF[what.exc_type])))
         again[-1].start()
 
@@ -100,8 +102,8 @@ async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
             stopped_by.append(signal.Signals(number).name)
             loop.call_soon_threadsafe(task.cancel)
 
-    # Use signal.signal instead of loop.add_signal_handler. On shutdown, the event loop closes its wakeup
-    # socket while the handlers added with add_signal_handler are still installed.
+    # Use signal.signal, because loop.add_signal_handler is unsafe during shutdown. Its handlers rely on the
+    # event loop's wakeup socket, and the loop closes that socket before it removes them.
     before = {
         number: signal.signal(number, stop)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

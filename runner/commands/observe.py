@@ -148,8 +148,10 @@ async def observe(loaded: LoadedScenario, access: Access, options: ObserveOption
 async def _hear(
     loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: ObserveOptions
 ) -> tuple[dict[str, dict[str, Any]], float]:
-    """Wait for every agent's final report to arrive through the broker. Return the reports, and the seconds
-    between the observer becoming ready and the last report.
+    """Wait for every agent's final report to arrive through the broker. Return the reports and the run's
+    duration in seconds.
+
+    The duration is measured from when this process is ready to observe until the last report.
     """
     ended, on_file = asyncio.Event(), asyncio.Event()
     watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
@@ -208,16 +210,17 @@ async def _hear(
             await _until(ended, must_go_on, beside, watch, patience)
         except asyncio.CancelledError:
             if words := watch.dead():
-                # The run may have been cancelled because an agent died, so name that agent in an error.
+                # An agent disconnected without a result, which may be why the run was cancelled. Raise an
+                # error that names that agent.
                 raise RunFailed(words) from None
             raise
         if watch.failure is not None:
             raise watch.failure
         seconds = time.monotonic() - since
         if scribe is not None and (connection.losses or access.patient):
-            # Wait for the agents to retransmit any telemetry that the recorder missed by reconnecting later
-            # than they did. The recorder cannot request that telemetry, but the agents resend it on their
-            # own. The recorder warns of any remaining gaps when it stops.
+            # The recorder may have missed telemetry if it reconnected later than the agents. It cannot
+            # request that data, so wait for the agents to retransmit it on their own. The recorder warns of
+            # any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(sum(AGAIN)):
                     await on_file.wait()

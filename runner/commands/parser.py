@@ -103,7 +103,8 @@ def _suggest(program: Parser, command: argparse.ArgumentParser, words: list[str]
     others = [each.prog for each in _all(program) if option in each._option_string_actions]
     if others:
         return f" ({option} is an option of {', '.join(others)})"
-    # Look for a similar option name without the leading dashes, which would make all short names look alike.
+    # Look for an option with a similar name. Strip the leading dashes first, because that common prefix would
+    # make all short names look alike.
     near = nearest(option[2:], [name[2:] for name in own if name.startswith("--")])
     return f" (did you mean --{near}?)" if near else ""
 

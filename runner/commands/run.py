@@ -36,7 +36,7 @@ EXAMPLES = """examples:
   vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
-# With at most this many agents, fork the agents' processes early, before the run is fully validated.
+# To start faster, a run with at most this many agents forks their processes before validation has finished.
 _AHEAD = 64
 
 
@@ -137,8 +137,8 @@ def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse
     spec, agents = loaded.spec, len(loaded.agents)
     life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
     server.prepare([life.partition(":")[0], module_of(spec.broker.client)])
-    # Do not fork early with an external broker, because that broker is tested before any agent process
-    # starts.
+    # Fork the agents' processes in advance only with the embedded broker. An external broker must pass a
+    # delivery test before any agent process starts.
     if agents <= _AHEAD and arguments.hosts is None and not (arguments.broker or spec.broker.url):
         open_files.allow(agents, agents)
         server.lines(agents)

@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 def complete_results(mechanism: Mechanism, results: Results, graph: nx.DiGraph, rounds: int) -> Results:
-    """Return the results of one connected component's agents, with unset ``AgentResult`` fields filled in."""
+    """Return the agents' results with defaults filled in for the optional fields of ``AgentResult``. The
+    agents must form one connected component.
+    """
     if all(_is_complete(mechanism, result) for result in results.values()):
         return results
     defaults = {

@@ -52,8 +52,9 @@ def index_by_node(numbers: dict[str, Any], nodes: Mapping[str, Any]) -> dict[str
 
 
 def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[str, Any]:
-    """Return the default layout of the outcome table as JSON data, given the columns that the mechanism
-    declares and the names of the goods.
+    """Return the default column layout for the table of each agent's outcome, as JSON data.
+
+    ``outcome`` holds the columns that the mechanism declares, and ``goods`` the names of the goods.
     """
     layout = [
         _ColumnLayout(column.name, column.key, "payment")
@@ -119,8 +120,10 @@ def _compute_utilities(
 
 
 def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> OutcomeTable:
-    """Build the table of each agent's outcome from a result's numbers and the layout that
-    ``describe_outcome`` returned.
+    """Build the table that shows each agent's outcome, such as its allocation and payment.
+
+    ``stored`` is the layout from ``describe_outcome``, and ``numbers`` holds the values from the run's
+    result.
     """
     declared = {name: numbers.get(key) or {} for name, key in stored["declared"]}
     agents = sorted({agent for values in declared.values() for agent in values})
@@ -157,8 +160,9 @@ def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:
 def _name_entries(
     layout: _ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
 ) -> Iterator[tuple[str, Any]]:
-    """Split an agent's value, such as its allocation of several goods, into (name, cell) pairs for the
-    outcome table. A scalar value gives one pair with an empty name.
+    """Split one of an agent's results into table cells, for example an allocation into one cell per good.
+
+    Yield (name, cell) pairs. A scalar gives one pair with an empty name.
     """
     names = layout.own_names.get(agent, layout.names)
     if layout.of_agents:

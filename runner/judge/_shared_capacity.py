@@ -24,16 +24,16 @@ _ROUNDING = 1e-9
 
 
 def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results]) -> dict[str, Any] | None:
-    """Find the most overused resource among those that several components of a split network share. Return
-    its total use and its capacity, or None if the components share no resource.
+    """Measure whether the disconnected parts of a split network together overuse a resource. Return the total
+    use and the capacity of the most overused shared resource, or None if the parts share none.
     """
     if len(components) < 2:
         return None
     game = loaded.game()
     uses = [loaded.environment.capacity_use(game, results) for results in components]
     stopping = game.rules.get("stopping", {})
-    # The stopping rule lets each agent's allocation be off by `stopping.tolerance * stopping.scale`, so the
-    # allowed error of the total grows with the number of agents.
+    # Agents stop before they converge exactly, so each allocation may be off by `stopping.tolerance *
+    # stopping.scale`. The allowed error of the total therefore grows with the number of agents.
     user_scale = len(game.own) * (stopping.get("scale") or 0.0)
     shared: list[dict[str, Any]] = []
     for name, (_, capacity) in uses[0].items():

@@ -53,22 +53,24 @@ class _RestrictedScenario(LoadedScenario):
 
 
 def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]:
-    """Return the network's final connected components as sorted lists of agent ids. An agent is omitted if
-    its final report is outdated because its neighbours restarted the computation without it.
+    """Return the network's final connected components as sorted lists of agent ids.
+
+    If an agent's neighbours restarted the computation without it, its final report is outdated and the agent
+    is omitted.
     """
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
-    # Agent j's report is outdated if j finished together with its neighbour i, and i has since restarted
-    # without j. If each considers the other absent, keep both reports: the network was partitioned, so their
-    # restart counts (epochs) cannot be compared.
+    # Find the outdated reports: those of agents that finished, after which a neighbour restarted the
+    # computation without them. If two neighbours each consider the other absent, keep both reports. The
+    # network was then partitioned, so their restart counts (epochs) do not show which report is newer.
     outdated = {
         j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
     }
     gone = leavers(events)
     outdated |= {j for i, j in absences if j in gone and i not in gone}
     graph = _played_graph(loaded, reports, reports.keys() - outdated)
-    # Add the agents that died after their last message. They left no final report, but their neighbours still
-    # belong to one component.
+    # Add the agents that sent all their protocol messages but died before reporting a result. They took part
+    # in the computation, so they still connect their neighbours into one component.
     graph.add_edges_from(
         [(i, j) for i in graph for j in reports[i].get("neighbours", ()) if j not in reports]
     )
@@ -79,8 +81,9 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
 
 
 def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:
-    """Map each agent that ended without a valid result to the reason. Such an agent either computed no
-    result, or holds one that the other participants have since discarded.
+    """Find the agents that ended without a valid result, and return the reason for each.
+
+    Such an agent either computed no result, or holds one that the other participants have since discarded.
     """
     stranded = {
         i: report.get("stranded") or "no reason given"
@@ -99,8 +102,8 @@ def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:
 
 
 def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[str]) -> nx.DiGraph:
-    """Return the communication graph among these agents, without the edges whose two agents each reported the
-    other as absent.
+    """Return the communication graph among these agents at the end of the run. An edge is omitted if both of
+    its agents reported the other as absent.
     """
     graph = nx.DiGraph()
     graph.add_nodes_from(sorted(agents))

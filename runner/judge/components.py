@@ -160,8 +160,10 @@ def _connected(starts: Collection[str], present: Mapping[str, Collection[str]]) 
 def _with_unknown(
     present: Mapping[str, set[str]], reports: Reports, links: Collection[tuple[str, str]]
 ) -> dict[str, set[str]]:
-    """Return each agent's set of neighbours from ``present``, with the edges between two departed agents
-    added. Those edges are taken from the scenario, because no remaining agent can report them.
+    """Complete the graph that the agents reported by adding the edges between departed agents. No remaining
+    agent can report those edges, so they come from the scenario.
+
+    Both ``present`` and the returned dict map each agent to its set of neighbours.
     """
     absent = {j for report in reports.values() for j in report["absent"]}
     more = {i: set(others) for i, others in present.items()}
@@ -175,8 +177,8 @@ def _with_unknown(
 def _overtaken(
     start: str, group: set[str], reports: Reports, links: Collection[tuple[str, str]]
 ) -> Component | None:
-    """Detect a component whose result is obsolete because some of its agents restarted the computation.
-    Return that component marked as having no result, or None if the result is not obsolete.
+    """Check whether a restart of the computation has made a connected component's result obsolete. If so,
+    return the component marked as having no result; otherwise return None.
 
     A result is obsolete when some agents that computed it have restarted in a later epoch, and the rest could
     not learn of this because the agents between them left permanently.
@@ -236,7 +238,7 @@ def common(what: str, values: Mapping[str, Any]) -> Any:
 
 
 def _differ(reports: Reports, i: str, j: str) -> bool:
-    """Return whether agent ``i`` counts its neighbour ``j`` as a participant, although the two ended in
-    different attempts at the computation (epochs).
+    """Return whether two neighbours' final reports conflict: ``i`` says that it computed its result with
+    ``j``, but they ended in different attempts at the computation (epochs).
     """
     return j in reports[i]["neighbours"] and reports[i]["epoch"] != reports[j]["epoch"]

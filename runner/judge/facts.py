@@ -93,7 +93,9 @@ class RunStatistics:
 
     @property
     def stranded(self) -> list[str]:
-        """The agents that ended without a result because their component was too small."""
+        """The agents that ended without a valid result, for example because their connected component was too
+        small for the mechanism.
+        """
         return [agent for part in self.components if part.stranded is not None for agent in part.reported]
 
     @property
@@ -185,15 +187,17 @@ def gather(
 
 
 def _stopped(reports: Mapping[str, Mapping[str, Any]], ticks: int) -> int:
-    """Return the round in which the stopping rule ended an asynchronous run. If the limit ``max_rounds``
-    ended the run instead, return the number of the last tick (an agent's local step).
+    """Return the round in which the agents of an asynchronous run agreed to stop.
+
+    If the run reached ``max_rounds`` instead, return the number of the last tick (an agent's local step).
     """
     stopped = {i: at for i, r in reports.items() if (at := r["result"]["stopped"]) is not None}
     return int(common("the round of the stopping rule", stopped)) if stopped else ticks - 1
 
 
 def counted(what: str, values: Mapping[str, int], parts: list[Component], synchrony: str) -> int:
-    """Return the largest round count of any component, or the largest tick count in asynchronous mode.
+    """Return the length of a run in rounds, as the maximum over the network's connected components. For an
+    asynchronous run, return the most steps that any agent took.
 
     Raises:
         RunFailed: if the agents of one component report different round counts.

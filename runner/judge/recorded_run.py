@@ -104,8 +104,9 @@ class RecordedRun:
 
 
 def gather(directory: Path, *, code: bool = True) -> RecordedRun:
-    """Load a finished run from its directory. With ``code=False``, the user's Python code is not run, and
-    data stored with the run is used in its place.
+    """Load a finished run from its directory.
+
+    With ``code=False``, use data stored with the run instead of executing the user's Python code.
 
     Raises:
         UserError: if the directory is missing, incomplete, still being written or in an unknown format, if

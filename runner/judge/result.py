@@ -68,7 +68,8 @@ class Result(RunStatistics):
     nodes: dict[str, Any] = field(default_factory=dict, compare=False)
     stalled: str | None = None
     notices: list[str] = field(default_factory=list, compare=False)
-    # If set, this object is used instead of loading the mechanism by name; see LoadedScenario._stand_in.
+    # A display-only substitute for the mechanism, set if a stored run was opened without importing the user's
+    # code (see LoadedScenario._stand_in). If it is None, the mechanism is loaded by name.
     _family: Mechanism | None = field(default=None, compare=False)
     presentation: dict[str, Any] = field(default_factory=dict, compare=False)
 
@@ -271,8 +272,8 @@ def judge(
     if played is None:
         played = max(int(r["play_rounds"]) for r in results.values()) if "play_rounds" in first else 0
     unsatisfied = sum(not r["satisfied"] for r in results.values())
-    # Prefer the reason for a stall that ``Mechanism.judge`` gives; it may be more specific than the agents'
-    # reasons.
+    # Both the agents and the mechanism's evaluation (``Mechanism.judge``) can explain why a run stalled.
+    # Prefer the mechanism's explanation, which may be more specific.
     reasons = (numbers.pop("stalled", None), *(r.get("stalled") for r in results.values()))
     result = Result(
         **facts,
@@ -293,8 +294,11 @@ def judge(
 
 
 def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
-    """Evaluate a run with ``Mechanism.judge`` and return the computed values by name. For a user-defined
-    mechanism, also include each agent's values for the declared columns of the outcome table.
+    """Have the mechanism evaluate a finished run (``Mechanism.judge``), and return the computed values by
+    name.
+
+    For a user-defined mechanism, also include each agent's values for the declared columns of the outcome
+    table.
     """
     columns = {}
     if mechanism._declared_outcome is not None and not mechanism._bundled:
@@ -320,7 +324,8 @@ def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
         raise UserError(f"{path}: {missing[0]!r} is missing; expected the result file of a finished run")
     if isinstance(found.get("components"), list):
         found["components"] = [_component(path, part) for part in found["components"]]
-    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):  # not fields of Result
+    # Drop the keys of result.json that are not fields of Result.
+    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):
         found.pop(said, None)
     if "presentation" not in found:  # written by an earlier version
         found["presentation"] = describe_outcome(loaded, found, found.get("components", ()))

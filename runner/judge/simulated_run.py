@@ -28,8 +28,8 @@ Check = Callable[[Mapping[AgentId, AgentConfig], Mapping[AgentId, Any], Records]
 def lawful(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield an error message if the agents reported a wrong number of agents or graph diameter, and one for
-    each of the mechanism's checks that the run fails.
+    """Check a simulated run's results, and yield a message for each error. The reported number of agents and
+    graph diameter must be right, and the mechanism's own checks must pass.
     """
     first, size = next(iter(results.values())), (len(parts), diameter(parts))
     reported = getattr(first, "agents", None), getattr(first, "diameter", None)

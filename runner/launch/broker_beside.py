@@ -88,8 +88,8 @@ def _is_ours(process: _Process) -> bool:
     """Return whether the process is the shell that runs this Compose project's Mosquitto. The check ensures
     that no other broker on the machine is ever killed.
     """
-    # Require the parent to have PID 1. The broker's shell is a child of Docker's init, which has that PID
-    # only when seen from inside the container's namespace.
+    # The shell that runs the broker is a child of Docker's init process. That parent has PID 1 only when seen
+    # from the same process namespace, so this test excludes the brokers of other containers.
     if process.parent != 1:
         return False
     try:

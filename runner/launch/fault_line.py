@@ -64,16 +64,17 @@ class Targets:
                 group.create_task(self._hear(*await self._arrived.get()))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
-        """Tell a host process to start its agents. It first deletes the saved state of the agents in
-        ``forget``.
+        """Tell an agent process in another container to start its agents. The process first deletes the saved
+        state of the agents listed in ``forget``.
         """
         self._moved()
         self.pids[host] = next(self._numbers)
         self.send(host, {"start": sorted(forget or ())})
 
     def kill(self, pid: int, number: int) -> None:
-        """Send signal ``number`` to a remote host process, like ``os.kill``. ``pid`` is the synthetic process
-        id that ``self.pids`` lists for that host.
+        """Send signal ``number`` to an agent process in another container, like ``os.kill``.
+
+        ``pid`` is not a real process id, but the number that ``self.pids`` assigns to that process.
         """
         for host, own in self.pids.items():
             if own == pid:
@@ -81,7 +82,7 @@ class Targets:
         raise ProcessLookupError(pid)
 
     def send(self, host: int, message: dict[str, Any]) -> None:
-        """Send a message to a host. The message is lost if the host has exited."""
+        """Send a control message to an agent process. It is lost if the process has exited."""
         self._writers[host].write(json.dumps(message).encode() + b"\n")
 
     async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

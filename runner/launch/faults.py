@@ -53,13 +53,15 @@ LOOK_EVERY = 0.05
 
 
 class Processes(Protocol):
-    """The interface to host processes that fault injection needs, as provided by ``processes.Hosts``."""
+    """The interface through which the fault injector controls the agent processes. ``processes.Hosts``
+    implements it.
+    """
 
     pids: dict[int, int]
     all_forked: asyncio.Event
 
     def send(self, host: int, message: dict[str, Any]) -> None:
-        """Send a control message to a host."""
+        """Send a control message to the agent process with index ``host``."""
 
 
 class Server(Protocol):
@@ -120,8 +122,8 @@ class Chaos:
         self._hosts: Processes | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped: dict[int, int] = {}  # process id -> number of active pauses
-        self._back_at: dict[int, float] = {}  # host -> earliest restart time
-        # This maps a host process to its agents whose saved state must be deleted before it restarts.
+        self._back_at: dict[int, float] = {}  # index of a killed process -> its earliest restart time
+        # For each killed process, this lists the agents that must lose their saved state before it restarts.
         self._to_forget: dict[int, set[str]] = {}
         self._broker_back_at = 0.0
         self._broker_keeps = True
@@ -133,8 +135,8 @@ class Chaos:
 
     @property
     def late(self) -> frozenset[int]:
-        """The indices of the host processes that start late, at the scheduled ``join`` event of
-        their agents.
+        """The indices of the agent processes that start late, because their agents are scheduled to join
+        during the run.
         """
         return frozenset(self._host_of[agent] for agent in joiners(self._events))
 
@@ -199,8 +201,8 @@ class Chaos:
     # -- hooks for restarting killed processes ---------------------------------------------------------
 
     async def before_revival(self, host: int) -> None:
-        """Wait until the scheduled downtime of a killed host process is over. Then delete the saved state of
-        its agents that were hit by an ``amnesia`` fault.
+        """Wait until a killed agent process is due to restart. If a state-loss (``amnesia``) fault hit any of
+        its agents, then delete their saved state.
         """
         for agent in await self.revival(host):
             # Delete the agent's saved state in a thread, because the directory may be large.
@@ -208,12 +210,14 @@ class Chaos:
                 await asyncio.to_thread(shutil.rmtree, self._stores[agent], ignore_errors=True)
 
     async def revival(self, host: int) -> set[str]:
-        """Wait until the scheduled downtime of a killed host process is over. Return its agents that were hit
-        by an ``amnesia`` fault and must lose their saved state.
+        """Wait until a killed agent process is due to restart. Return the ids of its agents that must lose
+        their saved state, as ``amnesia`` faults specify.
         """
         await asyncio.sleep(max(0.0, self._back_at.get(host, 0.0) - time.monotonic()))
         if host in self._doomed:
-            await asyncio.Event().wait()  # the host has since crashed permanently: wait until cancelled
+            # A permanent crash hit the process while it was down. It must never restart, so wait until
+            # cancelled.
+            await asyncio.Event().wait()
         return self._to_forget.pop(host, set())
 
     def take_broker(self, broker: Server) -> None:
@@ -289,8 +293,8 @@ class Chaos:
             self._signal(pid, signal.SIGKILL)
 
     async def _let_leave(self, host: int, agents: list[str]) -> None:
-        """Make the given agents of one host process leave the run permanently. Send SIGTERM if the process is
-        running and has no other agents, and a control message otherwise.
+        """Make the given agents leave the run permanently. They all run in the process ``host``. Send SIGTERM
+        if that process is running and has no other agents, and a control message otherwise.
 
         If the host is down, wait for its restart first.
         """
@@ -302,8 +306,9 @@ class Chaos:
         if pid is None:
             return
         if again or set(agents) != set(self._shares[host]):
-            # Send a control message instead of SIGTERM. A message can name single agents, and it waits in the
-            # socket if the process has just restarted and has no signal handlers yet.
+            # Ask the agents to leave with a control message, which has two advantages over SIGTERM. It can
+            # address only some of a process's agents. It also waits in the socket if the process has just
+            # restarted and cannot handle signals yet.
             self._hosts.send(host, {"type": "leave", "agents": agents})
         else:
             self._signal(pid, signal.SIGTERM)

@@ -1,4 +1,5 @@
-"""The runner's handle on the fork server (``vicinal.node.__main__``), which forks the host processes.
+"""Start and control the fork server (``vicinal.node.__main__``). That process imports the agents' code once
+and then forks the processes that run the agents (hosts).
 
 The server's imports take half as long as the runner's. Commands start it early with ``ahead``, so that both
 import in parallel. This module must therefore import nothing heavy.
@@ -73,7 +74,9 @@ class ForkServer:
         return self._lines
 
     def fork(self, hosts: Mapping[int, socket.socket]) -> None:
-        """Ask the server to fork one host per socket, and close this process's copies of the sockets."""
+        """Ask the fork server to create one agent process for each control socket. Then close this process's
+        copies of the sockets.
+        """
         every = list(hosts.items())
         try:
             for first in range(0, len(every), _AT_ONCE):
@@ -97,14 +100,16 @@ class ForkServer:
         """Stop a fork server that no run has used, and any host processes that it has already forked."""
         for line in (*self._lines, self.control):
             line.close()
-        # A fork server that has child processes is not killed, because it must reap them.
+        # Kill the fork server only if it has no child processes. Otherwise it must stay alive to reap them.
         if not self._lines:
             self.process.kill()
         self.process.wait()
 
 
 def take() -> ForkServer:
-    """Return the fork server that ``ahead()`` started in advance, or start a new one if there is none."""
+    """Return a fork server, the process that forks a run's agent processes. Use the one that ``ahead()``
+    started in advance, or else start a new one.
+    """
     return _ahead.pop() if _ahead else ForkServer()
 
 

@@ -48,11 +48,11 @@ if TYPE_CHECKING:
 STALL_TIMEOUT = 60.0
 # Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
-# The maximum number of seconds for which the recorder's start is delayed to let the agents start first.
-# Without a limit, agents that join late would hold up the recorder.
+# The recorder starts after the agents, so that it does not slow down their start. It waits at most this many
+# seconds, because some agents may join much later.
 HEAD_START = 0.5
-# A weight for estimating the machine's load. One separate process that sends heartbeats costs about as much
-# as this many agents that share a process.
+# When the machine's load is estimated, each agent process counts as this many agents. A separate process that
+# sends heartbeats costs about as much as that many agents in a shared process.
 PROCESS = 5
 
 
@@ -135,8 +135,8 @@ async def run_processes(
         starting = asyncio.create_task(hosts.start(), name="hosts")
         stack.push_async_callback(asyncio.wait, {starting})  # start-up must finish before hosts.close runs
         address, own = await _broker(stack, settings, loaded, grants, launched, chaos, journal)
-        # Save the observer's credentials only for the embedded broker. Those of an external broker allow
-        # publishing, so they must never be written to a file.
+        # Save a broker login in the run directory for the live web page, but only for the embedded broker. An
+        # external broker's login also allows publishing, so it must never be written to a file.
         if own:
             observer = credentials(grants["observer"], address, own)
             announce(settings.directory, client=spec.client, broker=address.place(), observer=observer)
@@ -189,10 +189,10 @@ async def run_processes(
                 stores={agent: str(directory) for agent, directory in stores.items()},
                 sync=recovery.durable == "round",
                 import_path=[str(Path(folder).resolve()) for folder in settings.import_path],
-                # Let agents retry a failed first connection if the broker is embedded or restarts are
-                # enabled. The embedded broker is monitored, so a failure only means that the machine is
-                # stalled or the broker is moving its data directory. A restarted agent process may find any
-                # broker temporarily down.
+                # Let agents retry their first connection to the broker in two cases. If the broker is
+                # embedded, the runner monitors it, so a failure is temporary: the machine is stalled or the
+                # broker is moving its data directory. If agent restarts are enabled, a process may restart
+                # while the broker is briefly down.
                 patient=own or recovery.restart,
             )
             return {
@@ -222,8 +222,8 @@ async def run_processes(
             )
             hosts.send(host, message_for(host, 0))
 
-        # Start no agent until all host processes are forked. Running agents would take CPU time from the fork
-        # server.
+        # Start no agent until all agent processes have been forked. Running agents would compete for the CPU
+        # and slow down the remaining forks.
         forked = asyncio.create_task(hosts.all_forked.wait(), name="forked")
         stack.push_async_callback(_call_off, forked)
         either: set[asyncio.Future[Any]] = {forked, launched.outcome}
@@ -328,8 +328,10 @@ async def _broker(
 
 
 def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callable[..., None]]:
-    """Return callbacks for ``RecorderProcess``. They tell the agent processes which telemetry the recorder
-    has saved, and when it starts or stops listening.
+    """Return callbacks that forward the recorder's status to the agent processes. The agents learn which
+    telemetry has been saved, and when the recorder starts or stops listening.
+
+    Pass the callbacks to ``RecorderProcess``.
     """
     host_of = {agent: host for host, share in enumerate(shares) for agent in share}
 
@@ -360,9 +362,7 @@ def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
 def _revive(
     supervisor: Supervisor, journal: Journal, shares: Sequence[Sequence[str]], host: int, code: int
 ) -> bool:
-    """Log the exit of a host process and ask the supervisor to restart it. Return whether the process will be
-    restarted.
-    """
+    """Log the exit of an agent process and request its restart. Return whether it will be restarted."""
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
     journal.note("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)

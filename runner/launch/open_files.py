@@ -6,8 +6,9 @@ import resource
 
 from vicinal.runner.errors import UserError
 
-# The allowance for file descriptors that every run needs regardless of its size: for libraries, the event
-# loop, the broker's guard process and the recorder. The runner was measured to use 13 and the broker 15.
+# The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
+# event loop, the recorder and the process that guards the broker. Measured use is 13 in the runner and 15 in
+# the broker.
 _SPARE = 32
 
 

@@ -1,5 +1,5 @@
-"""Plan host groups. In a host group, one process runs all its agents together and communicates with the other
-processes as a single node.
+"""Plan how agents that share a process combine their messages. Such a process (a host group) steps all its
+agents together, and appears to the other processes as a single node.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ def parties_of(
     word: int | None = None,
     block: str = BLOCK,
 ) -> list[HostGroupPlan] | None:
-    """Return a plan for each host process to run its agents as one group, which communicates as a single
-    node. Return None if the run does not allow such groups.
+    """Plan how each process combines its agents into one group, which communicates as a single node. Return
+    one plan per process, or None if the run does not allow such groups.
 
     Groups require synchronous rounds without faults or durable stores, and each host's outgoing traffic must
     fit into one message per round.

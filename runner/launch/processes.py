@@ -19,20 +19,21 @@ from vicinal.runner.launch import fork_server
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# Seconds that processes get to exit after their sockets are closed. The fork server kills any remaining hosts
-# before this expires.
+# Seconds to wait for the agent processes to exit after their control sockets are closed. Their parent, the
+# fork server, kills any that remain before this time is up.
 LEAVE_TIMEOUT = 6.0
 _LINE_LIMIT = 16 * 1024 * 1024
-# If more than this many bytes are waiting to be sent to a paused host process, the runner drops further
-# telemetry acknowledgements for it. This is safe, because agents retransmit unacknowledged telemetry and the
-# recorder then acknowledges it again.
+# This limits the bytes queued for a paused agent process. Above the limit, the runner drops telemetry
+# acknowledgements for that process. Nothing is lost: its agents retransmit the telemetry, and the recorder
+# acknowledges it again.
 SEND_LIMIT = 1 << 20
 
 Message = dict[str, Any]
 
 
 class Hosts:
-    """A fork server and the host processes forked from it, each with a control socket.
+    """The processes that run the agents (hosts), and the fork server that creates them. The runner
+    controls each process through a socket.
 
     Args:
         count: number of hosts.
@@ -64,7 +65,9 @@ class Hosts:
         self._closing = False
 
     async def start(self) -> None:
-        """Start the fork server and have it fork the hosts, which then wait for a start message."""
+        """Start the fork server and have it create the agent processes. Each then waits for the runner to
+        send its configuration.
+        """
         self._server = fork_server.take()
         self._server.prepare(self._played)
         # Give asyncio a duplicate of the fork server's socket. The original is still needed for passing file
@@ -100,7 +103,7 @@ class Hosts:
         writer.write(json.dumps(message).encode() + b"\n")
 
     async def close(self) -> None:
-        """Close the control sockets, which ends the hosts, and wait until every process has ended.
+        """Stop the agent processes by closing their control sockets, and wait until every process has ended.
 
         Safe to call twice.
         """

@@ -18,8 +18,8 @@ from vicinal.runner.record.counters import IncarnationCounters
 
 
 class RestartStormDetector:
-    """Detector that warns once about each agent that repeatedly makes its neighbours restart the protocol in
-    a new epoch.
+    """A detector for agents that keep forcing their neighbours to restart the protocol. It warns once about
+    each such agent.
 
     Args:
         warn: called with the warning.
@@ -29,8 +29,8 @@ class RestartStormDetector:
         self._warn, self._named = warn, set[str]()
 
     def heard(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Warn if an agent reports that its neighbours ask too often to restart the protocol, so that it
-        rejects their requests. The warning names the neighbour that caused the most restarts.
+        """Warn if an agent reports a flood of requests to restart the protocol and has begun to reject them.
+        The warning names the neighbour that caused the most restarts.
         """
         if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
             return
@@ -92,7 +92,7 @@ class LaunchState:
         self.storms = RestartStormDetector(self.warn)
 
     def heard(self, host: int, message: Message) -> None:
-        """Handle one control message from a host."""
+        """Handle one message from an agent process, such as a progress report or a result."""
         self._heard.add(host)
         if len(self._heard) == len(self.shares):
             self.all_heard.set()
@@ -117,7 +117,8 @@ class LaunchState:
                     self.progress[agent] = info
                     self.watch(agent, info)
                     if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
-                        # The agent has restarted the protocol in a new epoch, so its earlier result is stale.
+                        # The agent has restarted the computation since it reported its result, so that result
+                        # is stale.
                         del self.reports[agent]
             case "result":
                 self.reports[message["agent"]] = message

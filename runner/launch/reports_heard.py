@@ -146,8 +146,10 @@ class ReportCollector:
             self._down.discard(agent)
 
     def _count(self, agent: str, account: dict[str, Any]) -> None:
-        """Save an agent's latest message counters. Also count a restart if they come from a newer process (a
-        higher incarnation number) than the previous counters.
+        """Save an agent's latest message counters, and count a restart if its process has been replaced since
+        its previous report.
+
+        A replacement process reports a higher incarnation number.
         """
         known = self._incarnations.setdefault(agent, account["incarnation"])
         if account["incarnation"] > known:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.launch.processes import Hosts, Message
 
-# Give up on a host after this many restarts, since more are unlikely to help.
+# Give up on an agent process after this many restarts, since more are unlikely to help.
 MOST_RESTARTS = 20
 
 
@@ -41,7 +41,8 @@ class Supervisor:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def revive(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
-        """Schedule a restart if a signal killed the host, and return whether one was scheduled.
+        """Schedule a restart of the agent process ``host`` if a signal killed it. Return whether a restart
+        was scheduled.
 
         ``back`` is called once the host has restarted.
         """
@@ -68,7 +69,7 @@ class Supervisor:
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)
-        # Build the start message only now, because it tells the new process whether the run finished during
-        # its downtime.
+        # Build the new process's configuration only after the restart. It says whether the run has finished,
+        # which may have changed while the process was down.
         self._hosts.send(host, self._start_message(host, self._lives[host]))
         back()

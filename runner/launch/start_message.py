@@ -17,8 +17,10 @@ Credentials = dict[str, str | None]  # user, password, client_id
 
 
 def sealed(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
-    """Return copies of the agents' configurations whose ``seal`` field holds one new random id. The id
-    distinguishes this launch from other launches of the same run.
+    """Tag the agents' configurations with one new random id, which distinguishes this launch from other
+    launches of the same run.
+
+    Return copies of the configurations with that id in their ``seal`` field.
     """
     seal = secrets.token_hex(4)
     return {agent: replace(part, seal=seal) for agent, part in parts.items()}

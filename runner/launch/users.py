@@ -38,8 +38,10 @@ def grants_of(
 
 
 def credentials(grant: access.Grant, address: Address, own: bool) -> dict[str, str | None]:
-    """Return the user name, password and client id for one broker connection. The login comes from ``grant``
-    for the embedded broker (``own``), and from the broker's URL for an external one.
+    """Return the user name, password and client id for one broker connection.
+
+    If ``own`` is true, the broker is the embedded one and the login comes from ``grant``. Otherwise the login
+    comes from the external broker's URL.
     """
     # A client that knows another's id can take over its connection, so make the id unguessable.
     client_id = f"{grant.user}-{secrets.token_hex(8)}"

@@ -25,8 +25,8 @@ class _Policy:
     accepted: set[Path] = field(default_factory=set)
 
 
-# The last entry is the active policy. This is a global stack and not a context variable, because the web
-# server of `vicinal page` opens runs in other threads.
+# A stack of policies for executing code stored in run directories; the last entry applies. It is a global and
+# not a context variable, because the web server of `vicinal page` opens runs in other threads.
 _policies = [_Policy()]
 
 
@@ -43,8 +43,10 @@ def command_policy(*, no_code: bool | None) -> Iterator[None]:
 
 
 def confirm(directory: Path, names: list[str]) -> None:
-    """Print the run directory's Python files, which importing ``names`` may execute. Raise ``UserError`` if
-    ``--no-code`` was given, or if the user is asked and declines.
+    """Tell the user which Python files in a run directory may be executed, before the modules ``names`` are
+    imported.
+
+    Raise ``UserError`` if ``--no-code`` was given, or if the user is asked and declines.
     """
     policy = _policies[-1]
     if directory.resolve() in policy.accepted:

@@ -123,8 +123,8 @@ class StoredMechanism(Mechanism):
             main: dict[str, Any] = {"extra": tuple(Column(**column) for column in outcome["extra"])}
             main |= {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
             vars(self)["outcome"] = OutcomeSpec(**main)
-            # Take the layout of the outcome table from the installed mechanism. The layout names a function
-            # to call, so reading it from view.json would let that file choose the code to run.
+            # For safety, take the layout of the outcome table from the installed mechanism and not from
+            # view.json. A layout names a function to call, so an untrusted file could use it to run code.
             if self._base._declared_outcome is not None and self._checks is None:
                 vars(self)["outcome"] = self._base._declared_outcome
 
@@ -152,7 +152,9 @@ class StoredMechanism(Mechanism):
 
 @dataclass(frozen=True)
 class _StoredSeries:
-    """A callable that replaces ``Quantity.read`` and returns the per-round values saved in ``view.json``."""
+    """The per-round values of one plotted quantity, as saved in ``view.json``. Calling this object returns
+    them, so it can replace the mechanism's ``Quantity.read`` function.
+    """
 
     series: list[Any] | None
 

@@ -60,8 +60,10 @@ class Batch:
 
     @property
     def stream(self) -> tuple[int, int]:
-        """The identifier (epoch, origin) of the telemetry stream that this batch belongs to. A stream is a
-        sequence of an agent's recorded rounds, numbered from 0.
+        """The identifier of this batch's telemetry stream. A stream is a sequence of one agent's recorded
+        rounds, numbered from 0.
+
+        The identifier is (epoch, origin). The epoch increases whenever the agents restart the computation.
 
         ``origin`` says which incarnation of the agent's process began the stream.
         """
@@ -69,8 +71,9 @@ class Batch:
 
     @property
     def end(self) -> int:
-        """The first sequence number after this batch. Each recorded round takes one number, and the end
-        marker of an agent's final batch takes one more.
+        """The sequence number at which the agent's next telemetry batch starts.
+
+        Each recorded round takes one number. An agent's final batch takes one more, for its end marker.
         """
         return self.first + len(self.rounds) + self.last
 

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.faults import AnyEvent
 
 NAME = "events.jsonl"
-# Maximum number of events written or read. This covers 20 restarts of each of 1,000 hosts.
+# The maximum number of events written or read. It is enough for 1,000 agent processes that restart 20 times
+# each.
 MOST = 50_000
 
 

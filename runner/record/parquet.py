@@ -74,7 +74,7 @@ class ChunkWriter:
         self._folder = Path(directory) / "telemetry"
         try:
             self._folder.mkdir(exist_ok=True)
-            # A restarted recorder continues the numbering of the existing chunks.
+            # A restarted recorder must not overwrite the earlier Parquet files, so continue their numbering.
             numbers = [int(p.stem[5:]) for p in self._folder.glob("part-*.parquet") if p.stem[5:].isdigit()]
         except OSError as error:
             raise RecordError(f"cannot record in {self._folder}: {error.strerror or error}") from error
@@ -240,7 +240,8 @@ def read_files(files: Sequence[Path]) -> Record:
 
 
 def merge(run_dir: str | os.PathLike[str]) -> Path | None:
-    """Merge a finished run's chunks into ``telemetry.parquet``, sorted by epoch, round, agent and name.
+    """Merge a finished run's numbered Parquet files (chunks) into one file, ``telemetry.parquet``. Rows are
+    sorted by epoch (attempt at the computation), round, agent and measurement name.
 
     For duplicate rows, the later one is kept. An interrupted merge leaves a readable record and can be
     repeated.
@@ -394,7 +395,8 @@ def _table(
     }
 
     def array(values: NDArray[Any]) -> Any:
-        # Build from buffers to avoid importing pandas; see ``_numbers``.
+        # Build the Arrow array from raw buffers, because pyarrow's usual conversion would import pandas (see
+        # ``_numbers``).
         buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
         return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
 

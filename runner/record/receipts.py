@@ -15,12 +15,13 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.batch import Batch
 
-# The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of rows received). Epoch and
-# origin together identify one of the agent's streams of numbered rows.
+# The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of recorded rounds received). The
+# epoch identifies the attempt at the computation. The origin identifies the start of the agent's process that
+# began numbering those rounds.
 Mark = tuple[str, int, int, int]
 
-# The maximum number of telemetry streams tracked per agent; the oldest is dropped first. An agent starts a
-# new stream, with rows numbered from 0, after losing its state.
+# An agent that loses its state numbers its telemetry from 0 again, which starts a new stream. The recorder
+# tracks at most this many streams per agent, and forgets the oldest first.
 STREAMS = 64
 
 
@@ -48,9 +49,7 @@ class AcknowledgedRows:
             self._rows[agent][epoch, origin] = rows
 
     def next_row(self, batch: Batch) -> int:
-        """Return the sequence number of the next telemetry row expected in the stream that ``batch`` belongs
-        to.
-        """
+        """Return the sequence number that the recorder expects next in this batch's telemetry stream."""
         return max(self._rows[batch.agent].get(batch.stream, 0), batch.floor)
 
     def accept(self, batch: Batch) -> Batch | None:
@@ -79,8 +78,10 @@ class AcknowledgedRows:
         return batch.since(row)
 
     def receipts(self) -> list[Mark]:
-        """Return an acknowledgement, with the number of rows received, for each telemetry stream from which a
-        batch has arrived since the last call.
+        """Return acknowledgements for the telemetry that has arrived since the last call.
+
+        There is one for each stream that received a batch. It gives the stream's total number of rows
+        received.
         """
         touched, self._touched = self._touched, set()
         return [

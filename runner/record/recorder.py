@@ -57,8 +57,8 @@ FLUSH_EVERY = 1.0
 HOLD_ROWS = 2_000_000
 # Seconds to wait, after the stop command, for messages that the broker still has queued.
 DRAIN_SECONDS = 2.0
-# The maximum number of agent ids listed in the recorder's final "closed" event. It keeps that JSON line
-# within the runner's limit on line length.
+# When the recorder exits, it reports which agents' telemetry is incomplete. It lists at most this many, so
+# that its JSON line stays within the runner's limit on line length.
 MISSING_SHOWN = 100
 # Maximum number of acknowledgements per output line.
 RECEIPTS = 500
@@ -114,7 +114,8 @@ class Config:
 
 
 class Recorder:
-    """Handler that validates telemetry messages and buffers them in the writer, without doing I/O.
+    """A handler that validates the agents' telemetry messages and buffers them for writing to disk. It does
+    no I/O itself.
 
     Args:
         config: the recorder's configuration.
@@ -198,8 +199,9 @@ class _Session:
                 order = json.loads(line) if line else STOP
             except ValueError:
                 order = None
-        # Drain the broker's queue by subscribing again: the acknowledgement arrives after all pending
-        # messages. If the broker does not answer, stop with the data received so far.
+        # Before stopping, receive the messages that the broker still has queued. To do so, subscribe again
+        # and wait for the acknowledgement, which arrives after those messages. If the broker does not answer,
+        # stop with the data received so far.
         with contextlib.suppress(BrokerError):
             await self.connection.subscribe([self.filter], DRAIN_SECONDS)
         self.end("stop")

@@ -128,7 +128,8 @@ class RecorderProcess:
             limit=_LINE_LIMIT,
         )
         assert self._process.stdin is not None
-        with contextlib.suppress(ConnectionError):  # the recorder has exited, which _live reports
+        # A broken pipe means that the recorder has exited. The supervising task (`_live`) reports that.
+        with contextlib.suppress(ConnectionError):
             self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
 
     def _end_at_once(self) -> None:

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -> FaultyLinks:
-    """Return the delivery model that applies a scenario's link faults.
+    """Return the model that decides which messages the simulated network drops, duplicates or delays,
+    according to a scenario's faults.
 
     Args:
         faults: the fault probabilities and the slow agents.
@@ -47,7 +48,9 @@ def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -
 
 
 def slowed(parts: Mapping[AgentId, AgentConfig], faults: Faults) -> dict[AgentId, AgentConfig]:
-    """Return the configurations with each slow agent's tick period multiplied by its slowdown factor."""
+    """Slow down the asynchronous agents that the scenario marks as slow. Return the agents' configurations,
+    with each slow agent's time between steps multiplied by its slowdown factor.
+    """
     return {
         name: replace(part, tick=part.tick * faults.slow[name])
         if part.tick is not None and name in faults.slow

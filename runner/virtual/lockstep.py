@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import BlockMessages
     from vicinal.runner.virtual.world import ProtocolOf
 
-# Progress is reported every REPORT_EVERY seconds. If reporting is slow, the interval grows to REPORT_SHARE
-# times the time that the last update took.
+# Progress is reported every REPORT_EVERY seconds. To keep a slow display from delaying the run, the interval
+# is at least REPORT_SHARE times the duration of the last update.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
 # Rounds between two writes of telemetry to disk.
 FLUSH_EVERY = 256
@@ -43,7 +43,7 @@ def in_turn(
     observe: Callable[[int, Mapping[str, Say]], None],
     passed: type[Exception],
 ) -> lockstep.LockstepResult:
-    """Run a protocol in lockstep, converting its errors to RunFailed.
+    """Run a protocol by stepping all agents in turn without a network. Convert its errors to RunFailed.
 
     Args:
         parts: agent -> its configuration.
@@ -99,10 +99,10 @@ def run_stepped(
     began = time.monotonic()
     scribe = _LockstepRecorder(parts, directory)
     report_at, first = began, next(iter(parts))
-    # The latest value of each of the first agent's measurements, for the progress display. Values are kept
-    # between rounds, because an agent records constant values only once.
+    # The progress display shows the latest measurements of the first agent. Keep them between rounds, because
+    # an agent records constant values only once.
     facts: dict[str, float] = {}
-    # For each agent, count the rounds in which it sent messages addressed to single neighbours.
+    # For each agent, count the rounds in which it sent direct messages, as opposed to broadcasts.
     private: Counter[str] = Counter()
 
     def observe(round_: int, spoken: BlockMessages) -> None:

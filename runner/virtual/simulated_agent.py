@@ -56,7 +56,8 @@ class Incarnation:
         self.missed: list[tuple[str, bytes]] | None = None
         self._world, self._joined = world, False
         self._wakes_at = math.inf
-        self._waits = False  # whether a timer check is queued for the shared CPU
+        # This is true while the agent waits for the simulated CPU in order to run its expired timers.
+        self._waits = False
         part = world.parts[name]
         self.agent = world.make_agent(
             part,
@@ -138,8 +139,8 @@ class Incarnation:
         self.wake()
 
     def wake(self) -> None:
-        """Schedule a wake-up for the agent's next timeout if it must fire on time. Other timeouts wait for
-        the simulation's periodic check of all timers.
+        """Schedule a wake-up at the agent's next deadline, if the agent needs exact timing. Otherwise the
+        simulator's periodic check of all timers handles that deadline.
 
         Asynchronous ticks and retransmissions after message loss need this precision.
         """
@@ -160,8 +161,8 @@ class Incarnation:
         if self.alive and self.missed is None:
             self.tick(self._world.network.now)
             if self.agent.free:
-                # Check now whether the process should exit, because asynchronous agents get no periodic
-                # check.
+                # End the simulated process now if its agent has finished. The simulator does this
+                # periodically for synchronous agents, but not for asynchronous ones.
                 self._exit_when_gone()
             self.wake()
 

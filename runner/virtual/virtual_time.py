@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 # Virtual seconds between two collections of telemetry.
 TELEMETRY_EVERY = 1.0
-# WATCH_EVERY is the longest real time between two progress updates, in seconds. The real clock is read once
-# per EVENTS simulation events, each of which takes about 50 microseconds.
+# Progress is reported at least every WATCH_EVERY seconds of real time. The simulator reads the real clock
+# only once every EVENTS events; an event takes about 50 microseconds.
 WATCH_EVERY, EVENTS = 0.5, 256
 # Asynchronous agents would run forever while a neighbour is missing. The run therefore fails if neighbours
 # stay missing for this many virtual seconds plus the duration of the scheduled faults.

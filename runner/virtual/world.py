@@ -142,7 +142,7 @@ class World:
             if not self._has_left(name):
                 return False
             self._unfinished.discard(name)
-        # Check all agents again, because finished agents may have restarted the protocol in a new epoch.
+        # Check all agents again, because an agent that had finished may since have restarted the computation.
         self._unfinished = {name for name in self._numbers if not self._has_left(name)}
         return not self._unfinished and self.contradiction() is None
 
@@ -287,7 +287,8 @@ class World:
             case BrokerKill():
                 self.kill_broker(event.down, forget=event.forget)
             case Cut() | Partition():
-                # Only notify the observer. The virtual network itself drops the messages on cut links.
+                # Only report this fault to the simulation's observer. No action is needed here, because the
+                # virtual network itself drops the messages on cut links.
                 self._tell(f"{event.kind} {event.lasts}")
 
     def _begin(self, name: AgentId, hello_after: float) -> None:

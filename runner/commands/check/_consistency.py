@@ -45,8 +45,8 @@ _COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "s
 
 
 def check_accounts(evidence: RecordedRun, error: Exception | None = None) -> Check:
-    """Check that the common fields of the agents' final reports, such as the number of agents, are
-    well-formed and agree with the graph and with each other.
+    """Check the fields that every agent's final report has, such as the number of agents. They must be
+    well-formed, match the graph, and agree between agents.
 
     Args:
         error: the exception, if any, that the mechanism's judge raised on these reports.
@@ -72,13 +72,13 @@ def _wrong_types(evidence: RecordedRun) -> Iterator[str]:
 
 
 def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
-    # The number of agents that each agent reports may exceed the number of final reports: an agent that died
-    # after the last round was counted by the others, but left no report.
+    # Each agent reports how many agents took part. That count may exceed the number of final reports, because
+    # an agent that died after the last round was counted but left no report.
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
     most -= len(absent - set(evidence.agents))
-    # Check `diameter` and `play_rounds` only for built-in mechanisms, because a user's mechanism may define
-    # these fields differently.
+    # Check the reported graph diameter and round count (`play_rounds`) only for built-in mechanisms. A user's
+    # mechanism may define these fields differently.
     bundled = type(evidence.loaded.family).__module__.startswith("vicinal.mechanisms.")
     distance = _long_distance(evidence.graph) if least == len(evidence.graph) else 0
     for agent, account in evidence.accounts.items():
@@ -104,8 +104,8 @@ def _long_distance(graph: nx.DiGraph) -> int:
 
 def _disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
-        # Do not compare the agents' convergence flags (`satisfied`) here, because `stop_round` checks them.
-        # In asynchronous mode, also skip the round counts, because each agent counts its own steps.
+        # Skip the agents' convergence flags (`satisfied`), which have their own check, `stop_round`. In
+        # asynchronous mode, also skip the round counts, because each agent counts its own steps.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
             continue
         values = {agent: result[name] for agent, result in evidence.results.items()}
@@ -116,8 +116,8 @@ def _disagreements(evidence: RecordedRun) -> Iterator[str]:
 
 
 def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
-    """Yield a message for each field of an agent's result that is missing or has a different type than in
-    most agents' results.
+    """Compare each agent's result with those of the majority. Yield a message for each field that is missing
+    or has a different type.
 
     If evaluating the run raises an exception, such a field is the likely cause.
     """
@@ -154,8 +154,8 @@ def check_stored_result(evidence: RecordedRun) -> Check:
         # Compare only the stored fields, and not the pass/fail verdict: earlier versions of vicinal wrote
         # fewer fields and used different tolerances.
         names = [name for name in names if name in stored]
-    # Compare the pass/fail verdict only if all agents reported. Otherwise the verdict depends on why the
-    # missing agents have no result.
+    # Compare the stored and recomputed pass/fail verdicts only if every agent reported a result. Otherwise
+    # the verdict also depends on why results are missing.
     elif not gone:
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]

@@ -222,8 +222,10 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
 
 
 def _last_rows(evidence: RecordedRun) -> str | None:
-    """Return an error message if the agents' telemetry ends in different rounds, or covers more rounds than
-    the agents reported. Otherwise return None. Asynchronous runs are not checked.
+    """Check that every agent's telemetry ends in the same round, and covers no more rounds than the agents
+    reported.
+
+    Return an error message, or None if the check passes. Asynchronous runs are not checked.
     """
     record = evidence.record
     if evidence.free or not len(record):

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.topologies import LoadedScenario
 
-# The maximum number of broker users to probe, chosen evenly from the agent ids. Each user needs one
-# connection.
+# The maximum number of broker accounts whose permissions are tested. Each needs its own connection. The
+# tested accounts are spread evenly over the agent ids.
 USERS = 40
 # Seconds to wait for a message to pass through a nearly idle broker.
 PATIENCE = 10.0
@@ -244,7 +244,9 @@ def _wildcards(run: str) -> list[str]:
 
 
 def _secrets(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> list[str]:
-    """Return the topics that other probed users publish on and this user must not read."""
+    """Return topics that this connection's broker user must not be able to read. They belong to the other
+    users under test.
+    """
     assert voice.user is not None
     allowed, run = set(voice.user.grant.subscribe), place.run
     wanted: list[str] = []
@@ -277,8 +279,8 @@ def _forge(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, 
 
 
 def _speak(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
-    """Publish on the topics that this broker user is permitted to use. Then publish an end marker, which
-    tells the monitoring connection (the witness) that the user has finished.
+    """Publish test messages on the topics that this broker user may write to. Then publish an end marker, so
+    that the connection that monitors the test knows that this user has finished.
     """
     assert voice.user is not None
     for agent in voice.user.agents[:2]:
@@ -338,7 +340,7 @@ def _grant(run: str, part: AgentConfig) -> access.Grant:
 
 
 def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]) -> list[User]:
-    """Return the broker users whose credentials appear in ``message``, an agent process's configuration.
+    """Extract the broker users and their credentials from ``message``, the configuration of an agent process.
 
     Raises:
         UserError: if the message is malformed or names an agent outside the scenario.

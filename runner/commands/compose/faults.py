@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# The recorder's ports on the container network, for the message proxy and for process control.
+# The recorder's container injects faults through two ports. PROXY_PORT serves a proxy that drops or delays
+# the agents' messages. LINE_PORT serves the connections that start and signal the agent processes.
 PROXY_PORT, LINE_PORT = 8885, 8886
 
 
@@ -81,7 +82,8 @@ def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) 
 
 
 def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
-    """Return the extra Compose settings that the broker needs if a fault kills it, or no settings otherwise.
+    """Return the extra Compose settings for the broker's container. They are empty unless the scenario
+    injects a fault that kills the broker.
 
     They let the recorder, which injects the faults, decide when the killed broker restarts.
     """

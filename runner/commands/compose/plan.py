@@ -33,7 +33,8 @@ STORE = "/var/lib/vicinal"
 BROKER, PORT, GUEST_PORT = "broker", 8883, 8884
 RECORDER = "recorder"
 GUEST = "guest"
-# For NATS on Kubernetes: the server names that the Helm chart assigns, and the file that lists the users.
+# These names apply to a NATS broker on Kubernetes. SERVERS holds the host names that the Helm chart gives the
+# servers. NATS_USERS is the file that lists the broker's users.
 SERVERS = tuple(f"{BROKER}-{k}.{BROKER}-headless" for k in range(3))
 NATS_USERS = "broker-users.conf"
 # The maximum number of containers in a Compose project. Each container takes one port of the Docker network's
@@ -164,8 +165,8 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
             "judge": _credentials(judge),
             **({"patient": True} if plan.unordered else {}),
             **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
-            # The web page uses these broker credentials. The recorder passes them on through the run
-            # directory.
+            # Give the recorder the broker credentials for the run's live web page. The recorder writes them
+            # to the run directory, where the page's server reads them.
             **({"observer": _credentials(observer)} if plan.page else {}),
             **({"faults": reach_of(harm, [seat.agents for seat in plan.seats], SECRETS)} if harm else {}),
         }
@@ -194,9 +195,9 @@ def mosquitto_conf(plan: DeploymentPlan) -> str:
     text += certificate
     if plan.guest is None:
         return text
-    # Give external (guest) clients their own listener, on which agents cannot log in. That listener accepts
-    # any client id, because a guest may open many connections. An agent with access to it could take another
-    # agent's client id.
+    # Give external (guest) clients their own broker port, which accepts any client id because a guest may
+    # open many connections. Agents cannot log in on that port; otherwise one agent could take another's
+    # client id.
     text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
     text += f"allow_anonymous false\nacl_file {SECRETS}/guest-acl\n"
     if plan.guest == "password":
@@ -212,7 +213,9 @@ def _grants(
     *,
     shared: bool,
 ) -> dict[str, Grant]:
-    """Return the broker user of each agent, or of each service if its agents share a connection."""
+    """Create the broker accounts for a deployment's agents. Each agent gets its own account, unless the
+    agents in a container share one connection and therefore one account.
+    """
     if parties is not None:
         return {
             seat.service: access.reporting(

@@ -33,8 +33,8 @@ from vicinal.runner.record import directory
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# If root generates a project, this user and group id owns the secrets instead, because the containers that
-# read them never run as root.
+# The user and group id that owns the secret files if root generates the project. The containers never run as
+# root, so they could not read files owned by root.
 NOT_ROOT = 10001
 _OURS = "Written by `vicinal compose`"
 _COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.

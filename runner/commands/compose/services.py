@@ -32,14 +32,16 @@ _BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO}}}"
 # The path of ./runs outside the containers, which the recorder prints with the result. play.sh sets
 # VICINAL_RUNS to the absolute path.
 _RUNS_HERE = "${VICINAL_RUNS:-./runs}"
-# Containers run as the owner of the secrets, because Compose mounts them with owner and mode unchanged.
+# Containers run as the user who owns the secret files. Compose mounts those files with their owner and
+# permissions unchanged, so other users could not read them.
 USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
 # Files in a container's temporary file system. ALIVE and READY are read by health checks, and CUTS lists the
 # links that the user has cut.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# The memory limit of an agent container is _MEMORY plus _MEMORY_PER_AGENT for each agent. Measured use is 43
-# MiB for one agent, and 114 MiB for 500 agents with a TLS connection each. Each agent may also buffer 1 MiB
-# of telemetry (`vicinal.node.driver.telemetry.LIMIT`), which the read-only recorder cannot acknowledge.
+# An agent container may use _MEMORY plus _MEMORY_PER_AGENT for each agent. Measured use is 43 MiB for one
+# agent, and 114 MiB for 500 agents with a TLS connection each. Each agent may also keep 1 MiB of
+# unacknowledged telemetry (`vicinal.node.driver.telemetry.LIMIT`), because the recorder has no permission to
+# publish acknowledgements.
 _MEMORY, _MEMORY_PER_AGENT = 128, 2  # MiB
 # The limit on open files, which broker connections and the agents' state files need. Some container engines
 # default to 1,024 and nearly all allow 4,096, so request more than 4,096 only when necessary.
@@ -131,7 +133,8 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         **_image(image),
         "command": ["vicinal", "record", *files, *runs, "--ready", READY],
         "secrets": [*_recorder_secrets(plan), *_mount_code(plan)],
-        # Share the broker's process namespace so that the recorder can kill it.
+        # The recorder's container also injects faults. It shares the broker's process namespace so that it
+        # can kill the broker.
         **({"pid": f"service:{BROKER}"} if plan.harm and plan.harm.broker else {}),
         "volumes": [
             {"type": "bind", "source": "./runs", "target": "/runs", "bind": {"create_host_path": False}}

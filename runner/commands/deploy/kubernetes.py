@@ -33,12 +33,13 @@ SECRET_LIMIT = 900_000
 # Secrets with more bytes than this need `kubectl apply --server-side`. Plain `kubectl apply` copies an object
 # into its annotations, which hold only 256 KiB.
 APPLY_LIMIT = 180_000
-# Environment variables from Job annotations: the pod's index, and how many pods with that index have failed.
+# Maps each pod's environment variables to the Kubernetes Job annotations that supply them. SEAT is the pod's
+# index in the Job, and LOST counts the earlier pods with that index that failed.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"
-# This script runs a pod's agent process and restarts it after a kill. Kubernetes must not do the restart,
-# because a Job that restarts containers does not count failed pods. Agents in a replacement pod need that
-# count to learn that they restarted; otherwise they would wait forever in round 0.
+# This script runs a pod's agent process and restarts it after a kill. If Kubernetes restarted the container
+# instead, the Job would not count failed pods. Agents in a replacement pod need that count to learn that they
+# are rejoining a run; without it, they would wait forever in round 0.
 _AGAIN = f"""echo "$LOST" > {_LIVES}
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MOST_RESTARTS}`; do

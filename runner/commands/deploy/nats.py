@@ -42,8 +42,8 @@ def values(image: str | None) -> Object:
                 "tls": tls,
                 "merge": {"stream_replicas": len(SERVERS), "js_api_timeout": f"{ASK_AGAIN}s"},
             },
-            # The chart puts this configuration in a ConfigMap, which must not hold passwords. Include the
-            # list of users from the Secret that the chart mounts for TLS.
+            # Keep passwords out of this configuration, because the Helm chart stores it in a ConfigMap. NATS
+            # reads its users from a separate file, in the Secret that also holds the TLS certificates.
             "merge": {"max_payload": PAYLOAD_LIMIT, "$include": f"../nats-certs/mqtt/{NATS_USERS}"},
         },
         "container": {

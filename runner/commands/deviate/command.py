@@ -202,8 +202,10 @@ def strategy_of(name: str, known: Mapping[str, type[Strategy]] | None = None) ->
 
 
 def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float, ...]:
-    """Return the sizes (strengths) of deviation to test, in ascending order. If the strategy equals honest
-    behaviour at some size, that size is always included.
+    """Return the deviation sizes to test, in ascending order. A size is the parameter that sets how far a
+    strategy departs from honest behaviour.
+
+    If the strategy is honest at some size, that size is always included.
 
     Raises:
         UserError: if ``--sizes`` cannot be parsed.
@@ -221,8 +223,8 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
             raise UserError(f"--sizes {text}: expected {expected}") from None
     if kind.honest is not None:
         sizes.append(kind.honest)
-    # Drop deviation sizes that differ only by a rounding error from the size at which the strategy is honest.
-    # A ``--sizes`` range can produce such near-duplicates.
+    # Avoid testing honest behaviour twice. A ``--sizes`` range can contain the value that makes the strategy
+    # honest, but with a rounding error, so drop such near-duplicates.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
     near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 EXACT = 1e-9
 # Number of samples over which the payoff of a randomised strategy is averaged.
 DRAWS = 64
-# By default, a run with deviators may take TIMES * (rounds of the honest run) + EXTRA rounds.
+# The default round limit for a run with deviating agents is TIMES * R + EXTRA, where R is the number of
+# rounds that the all-honest run took.
 TIMES, EXTRA = 4, 100
 # A run has diverged if an allocation exceeds the largest allocation of the honest run by this factor.
 FAR = 1e6
@@ -119,8 +120,8 @@ class DeviationReport:
 
     @property
     def lies(self) -> tuple[DeviationPoint, ...]:
-        """The results for those deviation sizes at which the deviators' messages differ from honest ones. If
-        there are none, the experiment cannot tell whether honesty is best.
+        """The results of the trials in which deviating actually changed the agents' messages. Without such a
+        trial, the experiment cannot tell whether honesty is best.
         """
         return tuple(point for point in self.points if point.changes_report)
 
@@ -183,8 +184,9 @@ def experiment(
         told(f"{wish.strategy} {size:g}: {ended.how}")
         lied = stage.lies.naive(game, dict.fromkeys(wish.agents, strategy)) if naive else {}
         held_gains = {i: _paid(payoff, strategy) - plain[i] for i, payoff in held.items()}
-        # Decide whether the deviators' messages differ from honest ones at this size. Comparing the messages
-        # takes another run, so compare them only if the payoffs show no difference.
+        # Find out whether this deviation actually changes the messages that the deviating agents send. A
+        # changed payoff proves that it does. Compare the messages themselves only as a last resort, because
+        # that takes another run.
         changes_report = size != strategy.honest and (
             ended.welfare is None
             or any(abs(gain) > EXACT * scale for gain in held_gains.values())
@@ -217,7 +219,8 @@ def experiment(
 
 
 def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
-    """Return the magnitude of the deviating agents' payoffs and taxes, against which gains are compared.
+    """Return the scale for deciding whether a gain from deviating is significant. It is the magnitude of the
+    deviating agents' payoffs and taxes.
 
     These payoffs and taxes may be 0, so the mean magnitude over all agents is used as a lower bound.
     """
@@ -226,7 +229,8 @@ def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
 
 
 def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, Any]:
-    """Return the name, size and seed from which ``build`` creates the deviating agents' strategy.
+    """Describe the deviating agents' strategy as plain data: its name, the size of the deviation and a random
+    seed. ``build`` creates the strategy from this description.
 
     Mechanism-specific strategies are named by import path so that agent processes can load them.
     """
@@ -236,8 +240,10 @@ def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str
 
 
 def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResult, Mapping[str, Payoff]]:
-    """Run the scenario with all agents honest. Return the outcome and, for each of ``agents``, a function
-    that gives its payoff from a strategy while the other agents keep their equilibrium messages.
+    """Run the scenario with all agents honest, as the baseline for measuring gains from deviating.
+
+    Return the outcome and a payoff function for each of ``agents``. The function maps a strategy to the
+    agent's payoff, assuming that the other agents keep their equilibrium messages.
 
     The honest run always uses lockstep, since every transport gives the same result bit for bit.
     """

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     Value = Callable[[Vector], float]
 
 PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
-# If a run does not converge, its allocations and payments are averaged over the last 1/PART of its rounds,
-# but over no more than MOST rounds.
+# A run that does not converge is evaluated by averaging its allocations and payments over its final rounds.
+# The average covers the fraction 1/PART of the run, up to a limit of MOST rounds.
 PART, MOST = 4, 1000
 
 
@@ -208,8 +208,10 @@ def _diverged(how: str, rounds: int) -> TrialResult:
 def _in_lockstep(
     stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
-    """Run all agents in turn without a network. Return their final results, and each agent's allocations and
-    taxes in the last rounds, which are averaged if the run did not converge.
+    """Run all agents in turn without a network. Return their final results, and their allocations and taxes
+    in the last rounds.
+
+    If the run did not converge, it is evaluated by the average of those rounds.
     """
     most = min(MOST, max(1, limit // PART)) if limit else 1
     seen: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=most) for i in parts}
@@ -285,8 +287,10 @@ def _results(
 
 
 def _reraise(error: RunFailed) -> None:
-    """Raise ``Diverged`` if the error's message mentions that exception; otherwise raise ``error`` itself.
-    The message is inspected because the agents' errors reach the runner only as text.
+    """Re-raise a run's failure, as ``Diverged`` if an agent raised that exception.
+
+    The agents' errors reach the runner only as text, so this function looks for the exception's name in the
+    message.
     """
     if "Diverged" in str(error):
         raise Diverged(str(error)) from error

@@ -43,11 +43,11 @@ STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 # (the liveness bound). See docs/simulation.md.
 RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
 LINGER = 10.0  # longest time in seconds that a finished agent waits for its neighbours' goodbye messages
-# The number of message exchanges needed to recover from a fault: hello, retransmission, restart of the
-# computation (a new epoch) and goodbye.
+# Recovering from a fault takes this many successive message exchanges. Agents announce themselves, retransmit
+# lost messages, restart the computation, and announce that they have finished.
 WAVES = 4
-# A run on a slow machine may take this multiple of its expected computing time, to allow for heartbeats and
-# replays.
+# A run on a slow machine may take this many times its expected computing time before it counts as stuck. The
+# margin covers the extra work of heartbeats and replayed messages.
 BUSY = 4.0
 CALM = 3.0  # A restarted asynchronous run may take this many times as long as a fault-free run.
 # One in this many seeds uses asynchronous mode.
@@ -55,14 +55,16 @@ FREE_ONE_IN = 6
 # One in this many seeds has agents that leave, die permanently or join late.
 MEMBERS_ONE_IN = 4
 MEMBERS_WEIGHTS = {"tree-31": 2, "er-31": 2, "small": 8}
-# The probability of choosing a network mechanism for a case in which agents leave or join. It applies only if
-# the agents run in synchronous rounds and wait for silent neighbours (on_down = "wait").
+# Some mechanisms tolerate an agent's departure only if it is announced. This is the probability of choosing
+# such a mechanism for a test case in which agents leave or join. It applies only if the agents run in
+# synchronous rounds and wait for silent neighbours (on_down = "wait").
 LINKED = 0.6
 # One in this many seeds simulates a slow machine. Half of those have no other faults.
 SLOW_ONE_IN = 5
-# Agents may wrongly suspect a neighbour of having died. After the last fault, such suspicions must clear
-# within SUSPICIONS * (grace + PATIENCE) seconds and EPOCHS restarts of the computation. PATIENCE is the
-# longest silence timeout in ``vicinal.node.driver.liveness``.
+# These constants limit how long agents may wrongly suspect a neighbour of having died. After the last fault,
+# they get SUSPICIONS detection periods and EPOCHS restarts of the computation to recover. One period is the
+# agents' configured grace time plus PATIENCE seconds, the longest silence timeout in
+# ``vicinal.node.driver.liveness``.
 SUSPICIONS = 10
 PATIENCE = 16.0
 EPOCHS = 8
@@ -104,7 +106,9 @@ class SimulationCase:
 
     @property
     def quiet(self) -> float:
-        """The time at which the last fault ends. Slow agents stay slow and do not count as faults."""
+        """The simulated time at which the last fault ends. Slowed-down agents are ignored, because they stay
+        slow for the whole run.
+        """
         return max(self.faults.until or 0.0, _end(self.events))
 
     def bound(self, finale_at: float | None = None) -> float:
@@ -196,9 +200,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     events = schedule(faults, agents, edges, seed)
     every, exits = rng.choice((1, 3, 16, 64, 1000)) if store != "disk" else 64, rng.random() < 0.5
     members = _may_part(chosen, events)
-    # Keep the processes of finished agents alive if the computation may have to restart. That happens when an
-    # agent joins late, is wrongly presumed dead, or loses its state near the end of an asynchronous run. The
-    # simulator cannot avoid the last case, because it cannot predict when such a run ends.
+    # Keep finished agents alive if they may have to repeat the computation. A repeat is needed when an agent
+    # joins late or is wrongly presumed dead. It is also needed when an agent loses its state just before an
+    # asynchronous run ends; the simulator cannot predict that end, so it cannot avoid such timing.
     exits = exits and not (
         members
         or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
@@ -212,8 +216,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
         store,
         every,
         exits,
-        # Only small graphs get timers that fire exactly at their deadlines. Such timers cause many
-        # retransmissions, which would dominate the run time on the ring of 100 agents.
+        # Decide whether the agents' timers fire exactly on time, instead of at the simulator's next periodic
+        # check. Allow this only on small graphs: exact timers cause many retransmissions, which would
+        # dominate the time to simulate 100 agents.
         len(agents) <= 31 and rng.random() < 0.25,
         spares=not members,
         members=members,
@@ -232,13 +237,15 @@ def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
 
 
 def turns(instance: SimulationInstance) -> int:
-    """Count the processing steps in a round: one per agent, plus one for each of its neighbours."""
+    """Estimate the CPU work of one round, in processing steps. Each agent takes one step of its own and one
+    for each neighbour.
+    """
     return sum(1 + len({*part.hears, *part.heard_by}) for part in instance.parts.values())
 
 
 def _on_some_machine(case: SimulationCase) -> SimulationCase:
-    """Move the case's agents to a simulated slow machine for one seed in ``SLOW_ONE_IN``, and return the
-    case.
+    """Decide at random whether a test case runs on a simulated slow machine, and return the resulting case.
+    One in every ``SLOW_ONE_IN`` seeds gets such a machine.
 
     For other seeds the case is unchanged. Do not pass an asynchronous case, whose agents would overload the
     machine.
@@ -300,8 +307,8 @@ def _draw_members(seed: int) -> SimulationCase:
         [
             event
             for event in schedule(some, agents, edges, seed)
-            # Do not kill the broker if agents wait for silent neighbours: these agents learn that a neighbour
-            # has left only from the broker.
+            # Do not kill the broker if agents are configured to wait for silent neighbours. Only the broker
+            # can tell them that a neighbour has left, so they might wait forever.
             if goes_on or not isinstance(event, BrokerKill)
         ]
         for some in (faults, _finale(rng, seed) if rng.random() < 0.3 else Faults())
@@ -345,9 +352,8 @@ def of_scenario(loaded: LoadedScenario) -> SimulationInstance:
     """
     if loaded.hash not in _SCENARIOS:
         parts = loaded.parts("sim")
-        # The scenario supplies the problem, so the mechanism needs no generator of random problems
-        # (workload). Without a workload, the simulated results are tested with the mechanism's ordinary
-        # checks.
+        # A mechanism's ``Workload`` generates random problems and checks their results. It is optional here:
+        # the scenario supplies the problem, and the mechanism's ordinary checks can test the results.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
         _SCENARIOS[loaded.hash] = SimulationInstance(str(loaded.spec.name), parts, workload)
     return _SCENARIOS[loaded.hash]
@@ -363,7 +369,9 @@ def _end(events: Sequence[AnyEvent]) -> float:
 
 
 def _finale(rng: random.Random, seed: int) -> Faults:
-    """Generate faults for the end of a run, when an agent may have left before its neighbour finishes."""
+    """Generate faults that strike at the end of a run, when some agents may have exited while their
+    neighbours are still finishing.
+    """
     storm = {
         "between": (0.0, rng.choice((0.05, 0.3, 2.0))),
         "crash": rng.choice((0, 1, 3, 8)),

@@ -41,8 +41,8 @@ class FreeWatch(Watch):
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
-            # Allow messages to be dropped for an invalid body. An agent that lost its state cannot parse
-            # replies to messages that it no longer remembers sending.
+            # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
+            # cannot parse a reply if it has forgotten the message that it sent.
             self.expected_drops = self.expected_drops | {"body"}
         self._parts, self._promises = case.instance.parts, case.instance.promises
         self._diameter = case.instance.reference().diameter
@@ -51,11 +51,12 @@ class FreeWatch(Watch):
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
         self._invariant, self._unwrap = workload.invariant, workload.unwrap
-        # The epochs (attempts at the computation) in which the stopping rule's data could not be extracted
-        # from the messages. They are not checked for early stops.
+        # The check for premature stops skips these epochs (attempts at the computation). It needs the agents'
+        # convergence data, which could not be extracted from their messages.
         self._opaque: set[int] = set()
-        # Maps (epoch, agent) to one entry for each step (tick) of the agent. An entry holds the tick, the
-        # round of the stopping rule, and the agent's convergence flag or current estimate.
+        # This history is used to check that no agent stopped before convergence. For each attempt at the
+        # computation (epoch) and each agent, it lists one entry per step: (step number, round of the
+        # termination protocol, the agent's convergence flag or current estimate).
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
@@ -97,8 +98,8 @@ class FreeWatch(Watch):
             if stopping.get("relative"):
                 inputs = [part.utility["value"][0] for part in self._parts.values()]
                 limit *= max(inputs) - min(inputs)
-            # The stopping rule compares estimates over a window of as many rounds as the graph's diameter.
-            # Check the estimates of the round just before the final window.
+            # Agents need D rounds to learn whether their estimates agree, where D is the graph's diameter. So
+            # check the estimates from D rounds before the stop, on which the decision to stop was based.
             start = stopped - max(1, self._diameter)
             newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
@@ -110,10 +111,10 @@ class FreeWatch(Watch):
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
-        # Check that all agents had converged in the `_extra + 1` rounds on which the decision to stop was
-        # based. With delay = `_hops + _extra`, the stopping rule's counters must reach delay + 1. Those
-        # rounds therefore begin `delay` rounds before the stop is announced, and the agents stop `delay`
-        # rounds after the announcement.
+        # Check that all agents had converged in the rounds that justified the stop. Termination detection
+        # requires `_extra + 1` such rounds in a row, and news takes `_hops` rounds to cross the graph. Let
+        # delay = `_hops + _extra`. The stop is announced `delay` rounds after the first converged round, when
+        # the detector's counters reach delay + 1. It takes effect another `delay` rounds later.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
@@ -126,7 +127,9 @@ class FreeWatch(Watch):
         return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
 
     def at_the_end(self, world: World) -> None:
-        """Run the final checks of ``Watch``, then check the results against the mechanism's guarantees."""
+        """Check the invariants that apply at the end of every simulated run. Then check the results against
+        the mechanism's guarantees.
+        """
         super().at_the_end(world)
         for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
             self.violate(f"at the end: {broken}")

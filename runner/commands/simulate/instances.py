@@ -1,5 +1,5 @@
-"""Generate the problem instances to simulate. Each has a graph, a random problem for one mechanism (drawn
-from its workload), and a fault-free reference run against which runs with faults are compared.
+"""Generate the problem instances to simulate. Each has a graph and a random problem for one mechanism. A
+fault-free run of the instance is the reference for runs with faults.
 
 Mechanisms define how to sample workloads (``Mechanism.workloads``). The pools are small so that many seeds
 can reuse each reference run.
@@ -97,8 +97,10 @@ class SimulationInstance:
         return self._reference
 
     def words(self, epoch: int) -> Mapping[AgentId, list[int]]:
-        """Return the hashes of the messages that each agent sends in a fault-free run of the given epoch.
-        Each restart of the computation begins a new epoch. The result is cached.
+        """Return the hashes of the messages that each agent sends in a fault-free run.
+
+        The messages may depend on ``epoch``, which increases each time the agents restart the computation.
+        The result is cached.
         """
         if epoch not in self._words:
             parts = {i: replace(part, epoch=epoch) for i, part in self.parts.items()}

@@ -46,7 +46,8 @@ class MembersWatch(Watch):
             self.expected_drops = self.expected_drops | {"body"}
         self._instance = case.instance
         self._free = case.instance.free
-        # For each epoch (attempt at the computation) and agent, the neighbours that it counts as present.
+        # This records which neighbours each agent considers present, separately for each attempt at the
+        # computation (epoch).
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
         self._references: dict[tuple[Any, ...], SimulationInstance] = {}
         self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
@@ -69,7 +70,8 @@ class MembersWatch(Watch):
         if peers != agent.peers:
             if agent.id not in self._forgot:
                 self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
-            # The agent lost its state and rejoined the same epoch, so its list of neighbours may change.
+            # An agent's neighbours are normally fixed during one attempt at the computation (epoch). Accept
+            # the new list, because an agent that lost its state may rejoin with different neighbours.
             noted[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
@@ -96,8 +98,10 @@ class MembersWatch(Watch):
             self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
     def _together(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
-        """Return the configurations of all agents connected to ``agent`` in its current attempt at the
-        computation (epoch). The search follows the neighbours that each agent counts as present.
+        """Return the configurations of the agents in the same connected component as ``agent``.
+
+        The search follows the neighbours that each agent considers present. It uses the attempt at the
+        computation (epoch) that ``agent`` is in now.
         """
         noted = self._peers.get(agent.epoch, {})
         group: dict[AgentId, AgentConfig] = {}
@@ -127,7 +131,7 @@ class MembersWatch(Watch):
         return self._references[key]
 
     def whole(self, world: World) -> bool:
-        """Return whether all agents have finished, each counting all its surviving neighbours as present."""
+        """Return whether all agents have finished and none considers a surviving neighbour absent."""
         return world.all_gone() and all(
             j in world.lost or j in agent.peers
             for i, agent in world.agents.items()

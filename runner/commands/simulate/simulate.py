@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-# The limit on unnecessary retransmissions in a run that loses no messages, as a fraction of all messages. One
-# more retransmission per link is also allowed.
+# If a run loses no messages, agents should rarely retransmit. They may retransmit this fraction of all
+# messages, plus one message per link.
 COPIES = 0.02
 
 
@@ -105,8 +105,9 @@ def simulate(
                 if case.lossless:
                     _few_copies(world, watch)
                 if isinstance(watch, MembersWatch) and not watch.whole(world):
-                    # The agents finished correctly, but in separate groups that count each other as absent.
-                    # The faults have ceased, so keep running: the groups must merge.
+                    # The agents finished with correct results, but faults split them into groups that
+                    # consider each other absent. The faults are now over, so keep simulating to check that
+                    # the groups merge again.
                     world.run(bound, partial(watch.whole, world))
                     watch.at_the_end(world)
             except Stalled as error:

@@ -27,8 +27,8 @@ _TIME = struct.Struct("<d")
 # Abort after this many violations, since a broken run might never end.
 ENOUGH = 5
 
-# An agent's progress: its lifecycle state, its incarnation (which counts its own restarts), its epoch (which
-# counts restarts of the whole computation) and its round.
+# An agent's progress: (lifecycle state, incarnation, epoch, round). The incarnation counts the agent's own
+# restarts, and the epoch counts restarts of the whole computation.
 Position = tuple[str, int, int, int]
 
 
@@ -117,8 +117,10 @@ class Watch(abc.ABC):
 
     @abc.abstractmethod
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
-        """Check the invariants after an agent has changed its lifecycle state or its round, or after a
-        restart of the agent (a new incarnation) or of the computation (a new epoch).
+        """Check the invariants after an agent has made progress or restarted.
+
+        This is called when the agent's lifecycle state or round changes, when its process restarts (a new
+        incarnation), and when the computation restarts (a new epoch).
         """
 
     @abc.abstractmethod
@@ -170,8 +172,8 @@ class RoundsWatch(Watch):
     def _due(self, agent: Agent, said: int) -> bool:
         if said == self._reference.words[agent.id][agent.round]:
             return True
-        # Cryptographic commitments use new nonces whenever the computation restarts in a new epoch. Compare
-        # the message with that of a fault-free run of the same epoch.
+        # A message may legitimately change after the computation restarts, because cryptographic commitments
+        # then use new nonces. So compare it with a fault-free run that has the same restart number (epoch).
         return agent.epoch > 0 and said == self._instance.words(agent.epoch)[agent.id][agent.round]
 
     def _near(self, agent: Agent, where: str) -> None:

@@ -2,9 +2,9 @@
 although the wording of its scenario file has since changed.
 """
 
-# Maps the hash of a scenario file's text, which sweep format 1 stores, to the hash of its parsed content,
-# which format 2 stores. Both are cut to 16 digits. The table describes the released files: do not update it
-# when a scenario in the package changes.
+# Old sweeps (file format 1) identify a scenario by the hash of its text, and newer ones (format 2) by the
+# hash of its parsed content. This table maps the first hash to the second, both cut to 16 digits. It
+# describes the released files, so do not update it when a scenario in the package changes.
 RELEASED_CONTENT = {
     "97dc58c97daa030c": "39c7d149c2e2de60",  # apex-allocation-20
     "99c64725f05b112e": "a3acc340b4c90924",  # apex-matching-9

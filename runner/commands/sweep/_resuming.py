@@ -31,8 +31,11 @@ if TYPE_CHECKING:
 
 
 def resumed_plan(plan: SweepPlan, directory: Path | None) -> SweepPlan:
-    """Return ``plan`` with the version-dependent settings of the sweep stored in ``directory``, such as its
-    defaults. If no sweep is stored there, return ``plan`` unchanged.
+    """Make a resumed sweep keep its original settings, even if vicinal's defaults have changed since it
+    started.
+
+    Return ``plan`` with the version-dependent settings of the sweep stored in ``directory``, or unchanged if
+    no sweep is stored there.
     """
     if directory is None or not (directory / MANIFEST).is_file():
         return plan
@@ -66,8 +69,8 @@ def default_directory(
 
 
 def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
-    """Return the current sweep's identifying settings (see ``identity``), for comparison with those stored in
-    ``directory``.
+    """Return the settings that identify the requested sweep (see ``identity``). The sweep stored in
+    ``directory`` can resume only if its settings match them.
 
     If the stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the
     current one, so that the sweep can resume.
@@ -95,8 +98,9 @@ def _same_scenario(
 
 
 def _reproduces_hashes(path: Path, plan: SweepPlan) -> bool:
-    """Return whether the finished runs listed in ``path`` were all made with the current scenario, judging by
-    their stored scenario hashes. Return False if no finished run is listed.
+    """Return whether a stored sweep's finished runs all used the current scenario.
+
+    The log at ``path`` lists each run's scenario hash. Return False if it lists no finished run.
     """
     if not path.is_file():
         return False

@@ -23,8 +23,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PreparedSweep:
-    """A validated parameter sweep that is ready to run. ``loaded`` is the scenario for one valid combination
-    of parameters. ``alike`` is true if all seeds give the same run.
+    """A validated parameter sweep that is ready to run.
+
+    The attribute ``loaded`` is the scenario for one valid combination of parameters. ``alike`` is true if all
+    seeds give the same run.
     """
 
     plan: SweepPlan

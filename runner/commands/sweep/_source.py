@@ -52,7 +52,8 @@ def locate_scenario(source: str | Path) -> str | Path:
     if not _is_run_directory(source):
         return source
     run = Path(source)
-    # Only the main process verifies the run's stored code and asks for permission to execute it.
+    # The run directory may contain Python code, which must be verified and approved before it is executed. Do
+    # that in the main process only, and not again in every worker.
     if multiprocessing.parent_process() is None and any(run.rglob("*.py")):
         verify_files(run)
         confirm(run, [])

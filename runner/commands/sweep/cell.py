@@ -155,7 +155,8 @@ def _measured(result: Result) -> Row:
     }
     said = ("price_error", "welfare", "tax_sum", "tax_scale", "regret", "overshoot", *result.family.measures)
     row |= {name: result.numbers.get(name) for name in said}
-    # An outcome column, which holds a value per agent, may have the same name as a metric.
+    # A metric is a single value per run. Discard any dict of per-agent values that the result happens to
+    # store under a metric's name.
     row = {name: None if isinstance(value, dict) else value for name, value in row.items()}
     if row["welfare"] is not None and result.numbers.get("optimal_welfare") is not None:
         row["welfare_missing"] = result.optimal_welfare - result.welfare
@@ -163,8 +164,9 @@ def _measured(result: Result) -> Row:
 
 
 def _off(result: Result) -> float | None:
-    """Return the distance of the run's first displayed quantity, such as the allocation, from its expected
-    value. Return None if the result has no quantities.
+    """Return how far the run's main output, such as the allocation, is from its expected value.
+
+    The main output is the first of ``result.quantities``. Return None if there is none.
     """
     return next((quantity.off for quantity in result.quantities), None)
 

@@ -48,7 +48,8 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "scenario": _digest(json.dumps(content, default=str).encode()),
-        "text": _digest(loaded.text.encode()),  # sweeps stored in format 1 are matched by this hash
+        # Old sweeps (file format 1) identify their scenario by this hash of its text.
+        "text": _digest(loaded.text.encode()),
         "defaults": plan.defaults or loaded.spec.defaults,
         "counts_steps": plan.counts_steps,
         "modules": modules,
@@ -99,8 +100,9 @@ def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], in
         try:
             entry = json.loads(line)
             cell = Cell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
-            # In sweeps of format 1, a grid key for a whole section (`a`) overwrote an earlier grid key inside
-            # that section (`a.b`). Ignore the affected results, so that those runs are repeated.
+            # Old sweeps (file format 1) had a bug: sweeping a whole scenario section `a` overwrote a swept
+            # key `a.b` that was listed before it. Ignore the affected results, so that those runs are
+            # repeated.
             pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
             if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
                 done[cell] = dict(entry["row"])

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 
 # The maximum number of runs in a sweep. A larger request is probably a typing error.
 MOST_CELLS = 1_000_000
-# A parameter value is rejected once it has proved invalid in this many combinations with other parameters.
+# To validate a swept value, try it with up to this many combinations of the other parameters. The value is
+# rejected if none gives a valid scenario.
 TRIES = 64
 FEW = 8  # number of parameter combinations examined to decide whether the seed affects the runs
 
@@ -42,8 +43,8 @@ class Cell:
 
     @property
     def overrides(self) -> tuple[str, ...]:
-        """This run's parameter values as ``key=value`` overrides for ``load_scenario``. A whole section
-        (``a``) comes before its keys (``a.b``), so that the section cannot overwrite them.
+        """This run's parameter values as ``key=value`` overrides of the scenario. An override of a whole
+        section (``a``) comes first, so that it cannot undo an override of one of its keys (``a.b``).
         """
         ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
         return tuple(f"{key}={value}" for key, value in ordered)
@@ -100,7 +101,7 @@ def own_keys(source: Source, overrides: Sequence[str]) -> set[str]:
     try:
         spec = load_source(source, overrides).spec
     except ScenarioError:
-        return set()  # check() reports the error later
+        return set()  # The invalid scenario is reported later, when the grid is validated.
     sections = {"environment": type(spec.environment), "mechanism": type(spec.mechanism)}
     return {f"{name}.{key}" for name, model in sections.items() for key in keys_of(model)}
 

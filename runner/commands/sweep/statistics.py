@@ -82,7 +82,8 @@ def student(freedom: int, level: float = LEVEL) -> float:
     Substituting t = sqrt(freedom) tan(angle) makes the density proportional to cos(angle)^(freedom-1). The
     critical angle is found by bisection on the integral of that density.
     """
-    # Integrate only up to the angle 10 / sqrt(freedom). The probability beyond it is below double precision.
+    # The t density is integrated over the angle atan(t / sqrt(n)), for n degrees of freedom. For large n,
+    # stop at the angle 10 / sqrt(n), because the remaining tail is too small to affect a float.
     top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
     whole = _integral(freedom, top)
     low, high = 0.0, top
@@ -99,8 +100,10 @@ _NODES, _WEIGHTS = np.polynomial.legendre.leggauss(64)
 
 
 def _integral(freedom: int, end: float) -> float:
-    """Integrate cos(angle)^(freedom-1) over the angles from 0 to ``end``. The integrand is Student's t
-    density, unnormalised, after the change of variable described in ``student``.
+    """Integrate the unnormalised density of Student's t distribution with ``freedom`` degrees of freedom.
+
+    Substituting t = sqrt(freedom) tan(angle) gives the integrand cos(angle)^(freedom-1). The angle runs from
+    0 to ``end``.
     """
     angles = 0.5 * end * (_NODES + 1.0)
     return float(0.5 * end * (_WEIGHTS * np.cos(angles) ** (freedom - 1)).sum())

@@ -54,9 +54,10 @@ class BrokerEndpoints:
     embedded: EmbeddedBroker | None = None
 
     def place(self, machine: str) -> dict[str, Any]:
-        """Return the broker connection settings for the agents on a worker machine, in the format of
-        ``Address.place``. If that machine runs a server of the broker cluster, its agents try that server
-        first.
+        """Return the settings with which the agents on a worker machine connect to the broker.
+
+        If that machine runs a server of the broker cluster, its agents try that server first. The format is
+        that of ``Address.place``.
 
         Certificates are given by their names in ``files``.
         """

@@ -93,8 +93,9 @@ async def run_on_workers(
         )
         stack.push_async_callback(hosts.end)
         seats = [threads[host * len(threads) // count] for host in range(count)]
-        # The web page gets broker credentials ("observer") only if vicinal started the broker. An external
-        # broker has a single user with write access, whose password must not be stored for the page.
+        # Give the run's live web page a broker login ("observer") only if vicinal started the broker. The
+        # page's login is stored in a file, which is unsafe with an external broker: its only login also has
+        # write access.
         onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
         access_of = {name: credentials(grants[name], reached.address, reached.own) for name in onlookers}
         return await observe.observe(
@@ -167,8 +168,10 @@ def _grants(
     *,
     shared: bool,
 ) -> dict[str, access.Grant]:
-    """Return the run's broker users and their permissions, by user name. Unlike in a local run, agents may
-    publish their final reports, and an additional user (the judge) may read those reports.
+    """Return the broker users for a run on Dask workers, with their permissions, by user name.
+
+    Unlike in a local run, the agents send their final reports through the broker. They may therefore publish
+    those reports, and an additional user ("judge") may read them.
     """
     grants = grants_of(run, parts, shares, shared, parties)
     reports = (
