@@ -76,7 +76,8 @@ SPEC: dict[str, dict[str, dict[int, int]]] = {
 }
 
 
-# For each graph, the number of random inputs over which the expected medians in SPEC were taken.
+# The number of random inputs for each graph. The expected round counts in SPEC are medians over that many
+# inputs.
 SEEDS = {"tree": 10, "er": 10, "path": 10, "ring": 5, "grid": 3}
 
 
@@ -117,8 +118,10 @@ def second_eigenvalue(hears: Hears) -> float:
 
 
 def own_estimate(x: float, say: Say) -> float:
-    """Return an agent's estimate of the mean in the flow-updating algorithm, before it averages with its
-    neighbours. The estimate is its input minus its flows to them.
+    """Return an agent's estimate of the mean in the flow-updating algorithm: its input minus its flows to its
+    neighbours.
+
+    This is the value before the agent averages with its neighbours.
     """
     return x - math.fsum(flow for _, flow, _, _ in say.snapshot[3])
 
@@ -182,8 +185,9 @@ def rounds_by_numpy(
 
 
 def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float, float, float]:
-    """Estimate how the median number of rounds to convergence varies with the random message losses. Return
-    its mean and the two ends of its 95 % interval.
+    """Estimate how much random message loss makes the median number of rounds to convergence vary.
+
+    The median is sampled ``draws`` times. Return the samples' mean and the two ends of their 95 % interval.
     """
     hears, by_seed = network(graph), []
     for seed in range(SEEDS[graph]):

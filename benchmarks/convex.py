@@ -44,7 +44,8 @@ def play(environment, rule, tolerance=1e-6):
     found = SimpleNamespace(
         **numbers, numbers=numbers, seconds=seconds, rounds=root.play_rounds, game=game, depth=depth
     )
-    # Count the passes up and down the agents' spanning tree (waves), excluding the final settlement rounds.
+    # Count the solver's iterations ("waves"). Each is one pass up and down the agents' spanning tree. The
+    # final rounds, which settle the outcome, do not count.
     found.waves = (root.play_rounds - root.diameter - 4) // (2 * depth)
     found.failed = [check.name for check in list_checks(found) if check.verdict == "fail"]
     return found

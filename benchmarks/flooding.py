@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
 PER_SECOND = 5000
-# Malformed messages start in round FIRST. A trial run of TRIAL rounds measures the normal speed beforehand.
+# FIRST is the round in which the flood of malformed messages starts. TRIAL is the number of rounds of a
+# preliminary run that measures the normal speed.
 FIRST, TRIAL = 200, 2000
 MALFORMED = (
     b"",

@@ -109,7 +109,8 @@ class Machines:
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            # Wait and check again, because a surviving guard process may start new processes to clean up.
+            # Wait and look for processes again. A watchdog process that has not been killed yet may start new
+            # ones to clean up.
             time.sleep(0.01)
 
     def _carry(self) -> None:

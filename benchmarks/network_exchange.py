@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 STEPS = 5
-# The weights of the agents' utility functions in complete runs. They are close together so that every agent's
-# optimal allocation exceeds its minimum demand, as the linear mechanism assumes.
+# Draw the agents' utility weights from a narrow range for runs to convergence. Every agent's optimal
+# allocation then exceeds its minimum demand, which the linear mechanism requires.
 VALUATIONS = "[environment.valuations]\nw = { uniform = [3.0, 5.0] }\n"
 
 

@@ -112,8 +112,8 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     faults = {**MESSAGES, "seed": seed, "storm": STORM, "event": [amnesia]}
     worlds.append(Network(parts, ledger.protocol, seed=seed, faults=faults))
     results = worlds[0].run()
-    # Compare with a fault-free run by hand. ``assert_equals_lockstep`` would run the monitored protocol
-    # again, and so distort the measured capacity usage.
+    # Compare the results with a fault-free run. Avoid the helper ``assert_equals_lockstep``: its extra run
+    # would also be counted in the measured capacity usage.
     hears = {i: part.hears for i, part in parts.items()}
     expected = lockstep.run({i: network(part) for i, part in parts.items()}, hears)
     assert results == expected.results, f"seed {seed}: other results than in lockstep"

@@ -146,8 +146,10 @@ def read_events(url: str, stop: threading.Event, phase: Phase) -> None:
 
 
 def alternate(run_dir: Path, seconds: float, times: int, kinds: list[str]) -> list[Phase]:
-    """Measure a running job under each condition in ``kinds`` (no page, event reader or browser) for
-    ``seconds``. Repeat the whole cycle ``times`` times.
+    """Measure a live run's speed with and without the web page.
+
+    ``kinds`` lists the conditions: no page, a client that only reads events, or a browser. Each lasts
+    ``seconds``, and the whole cycle runs ``times`` times.
     """
     phases = []
     for _ in range(times):
@@ -223,8 +225,8 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
             part: statistics.median(phase.cpu[part] / (phase.end - phase.begin) for phase in own)
             for part in ("server", "browser")
         }
-        # Compare each measurement with the one taken without a web page in the same cycle, because the two
-        # had similar background load.
+        # The benchmark alternates between intervals with and without the web page. Compare intervals from the
+        # same cycle, because they had similar background load.
         ratios = [b / a for a, b in zip(rates[OFF], rates[kind], strict=True)]
         line = f"  {kind:26} {median:7.1f} rounds/s ({100 * (median / base - 1):+.1f} %, "
         line += f"median of pairs {100 * (statistics.median(ratios) - 1):+.1f} %)"

@@ -116,7 +116,8 @@ def over_broker(sizes: list[int], tree: str) -> None:
     for n in sizes:
         result, seconds, usage, pid = measured(n, tree, ["--hosts", "2", "--set", "broker.connections=host"])
         servers = [p for p in usage.peak if usage.name[p] == "nats-server"]
-        # The processes that run agents (hosts) are children of the fork server, a child of the runner.
+        # Find the processes that run agents. They are the runner's grandchildren, because it starts them
+        # through a fork server.
         hosts = [
             p
             for p in usage.peak

@@ -18,8 +18,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 Array = NDArray[Any]
-# A source of random numbers for message loss. Given a count, it returns that many uniform numbers in [0, 1)
-# for each simulated run, with shape (draws, count).
+# A function that supplies the random numbers that decide which messages are lost. It takes a count and
+# returns uniform numbers in [0, 1), with shape (simulated runs, count).
 Draw = Callable[[int], Array]
 
 
@@ -105,10 +105,11 @@ def ratio(
     """
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     y, z = np.tile(x, (draws, 1)), np.ones((draws, len(x)))
-    # The running totals of value and weight that each agent has sent. They are the same for all its
-    # neighbours.
+    # In ratio consensus, each agent sends running totals of a value and a weight. All its neighbours get the
+    # same totals, so store one pair per agent.
     offered, weights = np.zeros_like(y), np.zeros_like(z)
-    # The running totals of value and weight last received from each neighbour.
+    # For each agent and neighbour, the last ratio-consensus message received: the neighbour's running totals
+    # of value and weight.
     had, had_weights = np.zeros(shape), np.zeros(shape)
     for round_ in range(1, limit):
         a, b = y / (1 + wiring.degree), z / (1 + wiring.degree)

@@ -66,7 +66,9 @@ class NamedValues:
         return [row[name] for name in names]
 
     def match_all(self, names: Sequence[str] | None = None) -> dict[str, list[Any]]:
-        """Return every agent's values in the order of ``names``, by default that of the columns."""
+        """Return each agent's values as a list in the order of ``names``. Without ``names``, use the order of
+        the table's columns.
+        """
         matched = {agent: self.match(agent, names or self.columns) for agent in self.rows}
         if not names and self.ambiguous:
             if unnamed := [place for agent, place in self.places.items() if agent not in self.rows]:
@@ -76,8 +78,8 @@ class NamedValues:
         return matched
 
     def match_declared(self, section: dict[str, Any], key: str) -> dict[str, list[Any]]:
-        """Return each agent's values as a list, ordered by the names that the scenario lists in
-        ``section[key]``.
+        """Return each agent's values as a list in the scenario's order. ``section[key]`` is the scenario
+        setting that lists the names, such as the goods, in that order.
 
         Without such a list, the table's column order is used. The column names are then stored in
         ``section[key]``, provided that this key is unset or holds the number of columns.
@@ -102,8 +104,8 @@ class NamedValues:
 
 
 def _numbered(names: Sequence[str], start: int) -> list[str]:
-    """Return column names in numeric order if they are numbered consecutively from ``start``, like ``0, 1``
-    or ``x.0, x.1``. Otherwise return [].
+    """Sort numbered column names, such as ``0, 1`` or ``x.0, x.1``, by number. Return [] unless the numbers
+    are consecutive and begin at ``start``.
     """
     prefix = "".join(names[0].rpartition(".")[:2]) if names else ""
     numbered = [f"{prefix}{start + k}" for k in range(len(names))]

@@ -18,13 +18,14 @@ from vicinal.topologies._bundle import Bundle, collect
 if TYPE_CHECKING:
     from types import ModuleType
 
-# This maps each ``module:name`` reference to a snapshot of the files that it was last imported from.
+# A scenario refers to user code as ``module:name``. For each such reference, this holds a snapshot of its
+# files at the last import.
 _imported: dict[str, Bundle] = {}
-# The contents of each user file at its last import. They are kept per file, to detect edits to a module that
-# several ``module:name`` references share.
+# The contents of each user file at its last import, for detecting edits. They are stored per file because
+# several of the user's classes or functions may depend on the same file.
 _contents: dict[Path, bytes] = {}
-# This holds the modification times of data files that the user's code mentions. Files outside the scenario's
-# `include` list may be large, so edits are detected by time and not by content.
+# The modification times of data files that the user's code mentions, for detecting edits. Contents are not
+# compared, because files outside the scenario's `include` list may be large.
 _stamps: dict[tuple[str, Path], int] = {}
 
 
@@ -92,8 +93,9 @@ def _drop_outdated_bytecode(source: Path) -> bool:
 
 
 def _reload(name: str, modules: dict[str, ModuleType]) -> None:
-    """Import ``name`` again, executing the given modules anew as the import reaches them. The existing module
-    objects are reused, so that the user's references to them stay valid.
+    """Import ``name`` again, and rerun the code of any of ``modules`` that it imports.
+
+    The existing module objects are reused, so that the user's references to them stay valid.
     """
 
     class ReusingLoader(SourceFileLoader):

@@ -38,8 +38,10 @@ class _GraphKeys(BaseModel):
 
 
 def name_agents(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | None:
-    """Map each agent id to its node's name in the scenario's ``[topology]``. Return None if that section is
-    invalid, or if the graph is derived from the environment's links.
+    """Map each agent id to the name of its node in the scenario's graph.
+
+    Return None if the ``[topology]`` section is invalid, or if it derives the graph from the network links
+    that the agents share.
     """
     try:
         keys = _GraphKeys.model_validate({key: data[key] for key in ("topology", "seed") if key in data})
@@ -61,7 +63,8 @@ def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
         return ParsedAgents()
     table, section = data.pop("utilities"), with_mechanism(data).get("environment")
     if not isinstance(section, dict):
-        # Validation of the scenario later reports a malformed [environment] section or an unknown kind.
+        # Do not raise here if [environment] is malformed or its `kind` is unknown. Scenario validation
+        # reports both errors later.
         return ParsedAgents()
     try:
         kind = plugins.environment(str(section.get("kind", plugins.USUAL)))
@@ -77,8 +80,8 @@ def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
 def describe_default_draw(
     path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, Any]
 ) -> list[str]:
-    """Return a list with one notice if the agents' values were drawn at random although the user's scenario
-    file did not ask for that. Otherwise return [].
+    """Warn the user if the agents' values were drawn at random although the scenario file did not ask for
+    that. Return the warning in a list, or [] if there is none.
     """
     written = path.is_file() and path.name != "resolved.json" and path.parent.resolve() != _FOLDER.resolve()
     if kind.agent_table is None or not written:

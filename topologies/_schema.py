@@ -53,8 +53,8 @@ def build_schema() -> dict[str, Any]:
             for reference in named.values():
                 _make_optional(schema["$defs"][reference["$ref"].rpartition("/")[2]], key)
         else:
-            # If environment.kind is omitted, validate the section as the default environment. Skip that for a
-            # user-defined mechanism, which brings its own environment.
+            # If a scenario omits environment.kind, validate its [environment] section against the default
+            # environment. User-defined mechanisms are exempt, because they bring their own environment.
             custom = {"required": ["name"], "properties": {"name": {"pattern": ":|^protocol$"}}}
             root["if"] = {"required": ["mechanism"], "properties": {"mechanism": custom}}
             root["else"] = {

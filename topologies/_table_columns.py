@@ -32,7 +32,8 @@ def match_parameters(rows: Rows, known: Collection[str], notes: list[str]) -> No
             unknown.append(name)
         elif (first := renamed.setdefault(key + dot + rest, name)) != name:
             raise invalid("utilities", f"the columns {first!r} and {name!r} both give {key}", "one of them")
-    # Keep all columns if none matches, or if the table names a custom class, which may take any argument.
+    # Keep all columns if none matches a known parameter. Also keep them if the table names a custom utility
+    # class, because that class may take any argument.
     if not renamed or "class" in renamed:
         return
     absent = sorted(set(known) - renamed.keys())
@@ -53,8 +54,8 @@ def keep_values(rows: Rows, declared: Collection[str], notes: list[str], *, scor
         n for n in columns if not (_is_text(rows, n) or REMARK.fullmatch(n) or IDENTIFIER.fullmatch(n))
     ]
     others = [n for n in columns if n not in numeric and fold(n) not in wanted]
-    # In a table without numeric columns, the agents' values must be words such as link names. Keep text
-    # columns in that case, and drop only remarks.
+    # If the table has no numeric column, its data must be text, such as link names. In that case keep the
+    # text columns, except those with a heading that marks them as remarks.
     if not numeric:
         others = [n for n in others if REMARK.fullmatch(n)]
     if scores:
@@ -74,7 +75,7 @@ def _is_text(rows: Rows, name: str) -> bool:
 
 
 def _is_summary(rows: Rows, name: str, numeric: Sequence[str]) -> bool:
-    """Return whether a table column only summarises the other numeric columns.
+    """Return whether a table column is just the total or the mean of the other numeric columns.
 
     Such a column has a name like "total" or "mean", and in every row is within 5% of their sum or mean.
     """

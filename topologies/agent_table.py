@@ -201,17 +201,16 @@ def _missing(value: Any) -> bool:
 
 
 def _whole(name: Any) -> Any:
-    """Restore a graph node's name after a data frame changed its type. A float such as 2.0 becomes an integer
-    again, and a list becomes a tuple.
-    """
+    """Undo a data frame's type conversion of a node name: 2.0 becomes 2, and a list becomes a tuple."""
     if isinstance(name, list):
         return tuple(name)
     return int(name) if isinstance(name, float) and name.is_integer() else name
 
 
 def _find_agents(header: Sequence[str], records: Records, names: set[str], key: str, notes: list[str]) -> str:
-    """Return the header of the column that holds the agents' names. ``names`` are the graph's node names,
-    normalised by ``fold`` to ignore case and accents.
+    """Find the table column that holds the agents' names, and return its heading.
+
+    ``names`` are the graph's node names, normalised by ``fold`` to ignore case and accents.
     """
     if exact := [column for column in header if fold(column) == AGENT]:
         check_distinct([AGENT] * len(exact), key)

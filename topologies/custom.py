@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.families import CustomFamily
 
 _skipped: ContextVar[list[str] | None] = ContextVar("skipped", default=None)
-# These scenario keys name user code that need not be imported just to load the scenario.
+# These scenario keys refer to user code, but the scenario can be loaded without importing that code.
 _SKIPPABLE = ("utilities.class", "learning.dynamics", "mechanism.function")
 
 
@@ -45,7 +45,7 @@ def _skipping_imports() -> Iterator[list[str]]:
 
 
 def inside(curvature: float, eta: float) -> bool:
-    """Return whether a utility's curvature lies strictly between 1/eta and the curvature bound eta.
+    """Return whether a utility's curvature lies in the allowed range (1/eta, eta).
 
     The reciprocal of the curvature must do so too, because rounding can put it outside the range.
     """
@@ -133,8 +133,10 @@ def find_in(folder: Path, key: str, name: str) -> None:
 
 
 def _require_same(key: str, name: str, what: str, used: str | Path | None, own: Path) -> None:
-    """Raise ``Invalid`` if the file that this process has loaded (``used``) differs in content from the
-    scenario's file of the same name (``own``).
+    """Raise ``Invalid`` if Python loaded a different file in place of one of the scenario's files.
+
+    ``used`` is the loaded file, and ``own`` is the scenario's file of the same name. They are compared by
+    content.
     """
     if used is not None and Path(used).is_file() and Path(used).read_bytes() != own.read_bytes():
         got = f"got {shown(name)}, but Python takes {what} from {used}, not {own}"

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.layout import Places
 
 MOST_DRAWN = 60  # graphs with more agents are unreadable in a terminal and are summarised
-# Above this many agents, only a lower bound on the diameter is shown, unless the graph is a tree.
+# The exact diameter is shown for trees and for graphs with at most this many agents. Other graphs get a lower
+# bound.
 MOST_EXACT = 500
 DENSE = 6.0  # the mean degree above which drawn edges hide each other
 MOST_DENSE = 12  # dense graphs with more agents are shown as an adjacency matrix

@@ -223,8 +223,9 @@ AnyUtilities = Annotated[
 
 
 class Utilities(BaseModel):
-    """A model that validates a generated ``[utilities]`` section on its own. Its errors have the same key
-    paths as if the section were part of a scenario.
+    """A pydantic model for validating a generated ``[utilities]`` section without the rest of a scenario.
+
+    Errors have the same key paths as in a complete scenario.
     """
 
     utilities: AnyUtilities

@@ -81,13 +81,13 @@ def load(
         unstated = utilities is None and kind is not None and lacks_utilities(data, kind)
         if capacities is not None and isinstance(section, dict):
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
-            if (
-                kind is not None and "capacities" in shared
-            ):  # a Series' labels may name goods, but could be invalid as link ids
+            # If the capacities are a pandas Series, use its labels as the names of goods. Do not use them
+            # to name network links, because they may be invalid as link ids.
+            if kind is not None and "capacities" in shared:
                 shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
-                # The `capacities` argument would overwrite environment keys that also assign agents to
-                # resources, so refuse it.
+                # Reject the `capacities` argument if it would overwrite more than amounts. Some [environment]
+                # keys also say which agents use each resource.
                 expected = f"overrides of single amounts in environment.{own[0]}"
                 raise Invalid(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
@@ -143,8 +143,8 @@ def _convert(source: Any, notes: list[str]) -> Any:
         graph, directed = build_graph(GraphFile(file=str(source)), 0, Path())
         notes += graph.graph["notes"]
         labels = graph.graph["labels"]
-        # Label the nodes with their original names from the graph file, unless that would change the agent
-        # ids derived from them.
+        # Give the nodes their original names from the graph file. Agent ids are derived from node names, so
+        # do this only if the ids stay the same.
         if list(agent_ids(labels.get(i, i) for i in graph).values()) == list(graph):
             graph = nx.relabel_nodes(graph, labels)
         return graph if directed else nx.Graph(graph)
@@ -197,8 +197,10 @@ def _describe_draw(source: Any, seed: int) -> str:
 
 
 def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] | None]:
-    """Return (path, text, scenario sections, nodes) for a scenario or a graph. For a graph, ``nodes`` maps
-    each agent id to its original node. For a scenario it is None.
+    """Convert a scenario or a graph to unvalidated scenario data.
+
+    Return (path, text, scenario sections, nodes). For a graph, ``nodes`` maps each agent id to its original
+    node. For a scenario it is None.
     """
     if isinstance(source, str | Path):
         path = find(source)

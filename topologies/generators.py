@@ -18,8 +18,9 @@ from vicinal.interface.section import Section
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# Random generators try this many consecutive seeds to find a connected graph. At the connectivity threshold
-# about one graph in three is connected, so a failure means that the parameters are far below that threshold.
+# Random generators try this many consecutive seeds to find a connected graph. Even at the connectivity
+# threshold, about one graph in three is connected. If all tries fail, the requested graph is therefore far
+# too sparse.
 TRIES = 200
 # An Erdos-Renyi graph is rejected without sampling if its expected number of isolated agents exceeds this
 # limit. At the limit, the chance of a connected graph is only about exp(-20).

@@ -152,8 +152,10 @@ def _table_of(agent: str, row: AgentRow) -> Any:
 
 
 def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
-    """Return each agent's input data, which is normally its whole row. If the table has a single column that
-    holds lists or dicts, return the agent's cell instead.
+    """Extract each agent's input from the user's table.
+
+    The input is normally the agent's whole row. If the table has a single column that holds lists or dicts,
+    it is the agent's cell.
     """
     entries = {agent: row.said for agent, row in rows.items()}
     named = {agent: entry for agent, entry in entries.items() if isinstance(entry, dict)}
@@ -226,15 +228,18 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
 
 
 def holds_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
-    """Return whether a scenario field expects named parameters for each agent, as opposed to a number or a
-    list. ``keys`` is the field's path within the pydantic ``model``.
+    """Return whether a scenario field takes a dict of parameters for each agent, rather than a number or a
+    list.
+
+    ``keys`` is the field's path within the pydantic ``model``.
     """
     return bool(_table_models(model, keys))
 
 
 def _table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[BaseModel]]:
-    """Return the pydantic models allowed for one agent's parameters. ``keys`` is the path within ``model`` to
-    the dict that holds the parameters by agent.
+    """Return the pydantic models that can validate one agent's parameters in a scenario field.
+
+    The field is a dict by agent, and ``keys`` is its path within ``model``.
     """
     *tables, last = keys
     for name in tables:

@@ -126,7 +126,8 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     kind = getattr(environment, "kind", kind)
     name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
     if name is None and not mechanism:
-        # This environment has no default mechanism. An empty name causes an error that lists the choices.
+        # The scenario names no mechanism, and its environment has no default. Set an empty name, so that
+        # validation fails and lists the available mechanisms.
         name = ""
     if name is not None and isinstance(mechanism, dict):
         return {**data, "mechanism": {"name": name, **mechanism}}
@@ -134,8 +135,10 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _uses_private_inputs(mechanism: Any) -> bool:
-    """Return whether an unvalidated ``[mechanism]`` section names a mechanism that supports only the default
-    environment of generic private inputs.
+    """Return whether a scenario's mechanism supports only the generic environment, which just gives each
+    agent a private input.
+
+    ``mechanism`` is the unvalidated ``[mechanism]`` section.
     """
     if not isinstance(mechanism, dict) or not isinstance(mechanism.get("name"), str):
         return False
@@ -154,7 +157,8 @@ def _picked(name: str, key: str) -> PlainValidator:
     return PlainValidator(validate)
 
 
-# These two sections are untyped, because each plugin defines their keys and only that plugin reads them.
+# The [environment] and [mechanism] sections have no static type. Each plugin defines its own keys for them,
+# and only that plugin reads those keys.
 if TYPE_CHECKING:
     AnyEnvironment = Any
     AnyMechanism = Any

@@ -40,8 +40,8 @@ if TYPE_CHECKING:
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node.protocol.part import AgentConfig
 
-# These keys are optional in a scenario but always present in a run's resolved.json. They distinguish that
-# file from a hand-written JSON scenario.
+# These keys distinguish the scenario that a run saves (resolved.json) from a hand-written JSON scenario. The
+# saved file always has all of them, although they are optional.
 _RESOLVED_KEYS = frozenset(
     {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
 )
@@ -104,8 +104,8 @@ class LoadedScenario:
 
     @property
     def _stand_in(self) -> Mechanism | None:
-        """A display-only substitute for the mechanism, if a stored run was opened without importing the
-        user's code. It is None for a normally loaded scenario.
+        """A placeholder mechanism that lets a stored run be displayed without importing the user's code. It
+        is None for a normally loaded scenario.
         """
         return None
 
@@ -133,14 +133,15 @@ class LoadedScenario:
 
     @property
     def rules(self) -> dict[str, Any]:
-        """The mechanism's public rules, which every agent receives. With ``private`` and ``graph``, this
-        property lets a scenario be used as a ``Game``.
+        """The mechanism's public rules, which every agent receives.
+
+        Together with ``private`` and ``graph``, this property lets a scenario be used as a ``Game``.
         """
         return self.contract()
 
     @property
     def own(self) -> dict[str, dict[str, Any]]:
-        """Each agent's private input, under the field name that ``Game`` uses."""
+        """Each agent's private input. This alias of ``utilities`` matches the field ``Game.own``."""
         return self.utilities
 
     @property
@@ -180,8 +181,10 @@ class LoadedScenario:
         return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
 
     def _why_indivisible(self) -> str | None:
-        """Return the reason why this scenario does not support ``recovery.capacity = "members"``, or None if
-        the setting is supported. The setting scales the capacity to the agents that are present.
+        """Explain why this scenario's capacity cannot scale with the agents that are present, or return None
+        if it can.
+
+        The setting ``recovery.capacity = "members"`` requests this scaling.
         """
         reason = self.environment.why_indivisible(self.game())
         if reason is None and self.spec.synchrony.mode == "free":
@@ -225,18 +228,24 @@ class LoadedScenario:
         )
         edges = [[a, b] for a, b in self.graph.edges if self.directed or a < b]
         if spec.defaults == 1:
-            del plain["defaults"]  # version 0.1 had no such key, and its runs must keep their hash
+            # Version 0.1 had no `defaults` key, and adding it would change the scenario hash of that
+            # version's runs.
+            del plain["defaults"]
         if spec.record.agents == Record().agents:
-            del plain["record"]["agents"]  # omit the default, so that older runs keep their hash
+            # Omit record.agents when it has its default value, so that the scenario hash of older runs does
+            # not change.
+            del plain["record"]["agents"]
         if spec.recovery.on_down == "wait":
-            # Older runs lack these two keys, so omit their defaults to keep those runs' scenario hash.
+            # Omit recovery.on_down and recovery.grace when on_down has its default. Older runs lack both
+            # keys, and adding them would change those runs' scenario hash.
             del plain["recovery"]["on_down"], plain["recovery"]["grace"]
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels
         plain |= spelt
         if not plain["mechanism"].get("unguaranteed"):
-            # Omit `unguaranteed` when it is false, so that older runs keep their scenario hash.
+            # Omit mechanism.unguaranteed when it is false. Older runs lack this key, and adding it would
+            # change their scenario hash.
             plain["mechanism"].pop("unguaranteed", None)
         if spec.broker.url is not None:
             parts = urlsplit(spec.broker.url)
@@ -295,8 +304,8 @@ def resolve(
         origin.update(table.places)
         spec = Scenario.model_validate(data)
         if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
-            # With `defaults = 1`, fill in the fixed mechanism defaults of version 0.1. They are part of the
-            # scenario's hash.
+            # The scenario key `defaults = 1` selects the mechanism defaults of vicinal 0.1. Fill them in
+            # explicitly, because they are part of the scenario's hash.
             spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
         environment, family = (
             plugins.environment(spec.environment.kind),

@@ -32,13 +32,14 @@ if TYPE_CHECKING:
 
 Specs = dict[str, dict[str, Any]]
 
-# The curvature bound that sets the ranges of random utilities if the scenario gives no ``eta``. The value
-# comes from the simulations in Sinha's thesis.
+# Random utilities have curvatures between 1/eta and eta. This eta applies if the scenario sets none. It comes
+# from the simulations in Sinha's thesis.
 _THESIS_ETA = 25.0
 
 
 class UtilityEnvironment(Protocol):
-    """The attributes that a scenario's ``[environment]`` section must have for agents' utilities to be built.
+    """The settings from a scenario's ``[environment]`` section that are needed to build the agents'
+    utilities.
 
     Attributes:
         goods: the number K of goods or features.

@@ -99,8 +99,8 @@ PAIRS = {
 
 
 def ratio(above: list[Figures], below: list[Figures], column: str) -> str:
-    """Return, as text, the median ratio of a measurement in the runs ``above`` to the same measurement in the
-    corresponding runs ``below``.
+    """Compare two lists of runs pairwise on the measurement ``column``. Return the median of the ratios
+    ``above / below`` as text.
     """
     return f"{statistics.median(a[column] / b[column] for a, b in zip(above, below, strict=True)):.2f}"
 

@@ -57,8 +57,10 @@ class Node:
         self._started = False
 
     def start(self) -> Words:
-        """Start the agent and return the messages to send. These are its message for round 0, and those for
-        later rounds if its neighbours' messages have already arrived.
+        """Start the agent and return the messages to send.
+
+        The first is for round 0. Messages for later rounds follow if the neighbours' messages have already
+        arrived.
         """
         self._started = True
         return [(0, self._x), *self._advance()]

@@ -54,8 +54,9 @@ def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[s
 
 
 def _outcome_columns(result: Result) -> dict[str, list[Any]]:
-    """Return the columns of the run's outcome table as column name -> one value per agent. Unlike
-    ``columns_of``, this omits the other quantities and their targets.
+    """Return the agents' outcomes, such as allocations and payments, as column name -> one value per agent.
+
+    Unlike ``columns_of``, this omits the other quantities and their targets.
     """
     return _align(result, _flatten_outcome(result), "agent")
 
@@ -66,8 +67,8 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
     )
     for column in table.named:
-        # A column name such as ``chance.1`` refers to the option at index 1. To avoid confusion, put brackets
-        # around option names that are numbers but differ from the options' indices.
+        # Options with numeric names are ambiguous: the column ``chance.1`` normally means the option at index
+        # 1, not the option named "1". Put brackets around such names if they differ from the indices.
         clash = column.kind != "actions" and any(
             entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
         )

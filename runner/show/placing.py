@@ -17,13 +17,13 @@ if TYPE_CHECKING:
     Places = NDArray[np.float64]
     Pairs = NDArray[np.int64]
 
-# The maximum number of nodes for which the layout considers the distances between all pairs (full stress
-# majorisation, about 0.3 s at this size). The cost is quadratic, so larger graphs use only the edges and the
-# distances to a sample of nodes (the pivots).
+# Graphs with up to this many nodes are laid out from the distances between all pairs (stress majorisation).
+# That takes quadratic time, about 0.3 s at this size. Larger graphs use only their edges and the distances to
+# a few sampled nodes, called pivots.
 EXACT = 120
 PIVOTS, SWEEPS = 60, 80
-# Settings for spreading out a layout with a crowded centre. If the nodes' median distance from the centre is
-# below SKEWED times the largest, the layout is blended with a uniform one, which gets the weight EVENED.
+# A layout with a crowded centre is spread out. It counts as crowded if the nodes' median radius is below
+# SKEWED times their largest radius. It is then blended with a uniform layout, which has the weight EVENED.
 SKEWED, EVENED = 0.4, 0.8
 
 
@@ -98,15 +98,18 @@ def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Place
         if len(pivots) == PIVOTS:
             break
         pivots.append(int(nearest.argmax()))
-    distances = np.array(hops).T  # One row per node and one column per pivot node.
-    # Initialise with classical multidimensional scaling on the pivot distances.
+    # Hop distances from every node (rows) to a few sampled nodes, the pivots (columns).
+    distances = np.array(hops).T
+    # Compute initial positions by classical multidimensional scaling, using each node's distances to a few
+    # sampled nodes (pivots).
     squared = distances**2
     centred = squared - squared.mean(0) - squared.mean(1, keepdims=True) + squared.mean()
     _, _, axes = np.linalg.svd(centred, full_matrices=False)
     places = -0.5 * centred @ axes[:2].T
     spread = np.linalg.norm(places - places.mean(0), axis=1).mean() or 1.0
     places = places / spread * distances.mean() / 2
-    # Add jitter, or nodes with identical pivot distances would never separate.
+    # Add jitter, because nodes at equal distances from all sampled nodes (pivots) start at the same position
+    # and would never separate.
     places += 0.05 * np.random.default_rng(0).standard_normal(places.shape)
 
     edges = np.array([(number[a], number[b]) for a, b in plain.edges], np.int64)

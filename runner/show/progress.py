@@ -40,11 +40,11 @@ DOWN_PAUSE = 1.0
 LINE_EVERY = 3.0
 _NAMED = 5
 BOUND = "contraction_bound"
-# The mechanism parameters shown next to the bound on the convergence rate. With several goods they are named
-# "delta.0" and so on.
+# The progress display shows these mechanism parameters next to the bound on the convergence rate. With
+# several goods, names have the good's index as a suffix, as in "delta.0".
 PARAMETERS = ("xi", "delta", "L")
-# In asynchronous mode, setup still runs in rounds, and its messages have the kind "waiting+rounds(KIND)".
-# This pattern extracts KIND.
+# Asynchronous runs still do their setup in rounds, and wrap the kind of each setup message as
+# "waiting+rounds(KIND)". This pattern extracts KIND.
 _SET_UP = re.compile(r"waiting\+rounds\((.*)\)\Z")
 
 
@@ -99,8 +99,8 @@ class Progress:
         self._dropped: dict[str, Counter[str]] = {}
         self._restarted: dict[str, Counter[str]] = {}
         self._suspects: dict[str, Mapping[str, str]] = {}
-        # For each agent, the number of neighbours that suspect it to be down. The next two attributes hold
-        # the suspects that were last printed and the time at which they were printed.
+        # _doubted counts, for each agent, the neighbours that suspect it is down. _said_down holds the agents
+        # last printed as down, and _said_at the time of that output.
         self._doubted: Counter[str] = Counter()
         self._said_down: frozenset[str] = frozenset()
         self._said_at = -DOWN_PAUSE
@@ -139,7 +139,9 @@ class Progress:
         if agent not in self._rounds:
             return
         if self._together is not None:
-            if agent in self._reported:  # agents report in turn, so a repeat means that all have reported
+            # Agents report their progress in turn, so a second report from one agent means that all have
+            # reported.
+            if agent in self._reported:
                 self._reported.clear()
                 self._changed()
             self._reported.add(agent)
@@ -274,7 +276,8 @@ class Progress:
 
     def _say_down(self, now: float) -> None:
         if self._every is not None and self.phase == STARTING:
-            return  # containers start one by one, so a missing agent is not down yet
+            # Do not report agents as down during start-up, because their containers start one by one.
+            return
         down = self._doubted.keys()
         if down == self._said_down:
             return
@@ -301,8 +304,8 @@ class Progress:
 
 
 def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Invert a mapping from each agent to the neighbours that it flagged, for example as down. The result
-    lists who flagged each agent.
+    """Return, for each flagged agent, the neighbours that flagged it (as down, for example). ``by_agent`` is
+    the inverse mapping.
     """
     named: dict[str, list[str]] = {}
     for agent, others in by_agent.items():

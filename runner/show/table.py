@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 AGENT_LIMIT = 40
 NARROWEST = 60  # the smallest console width used for the table, in characters
-# The mean message size is shown only from this many bytes up. Any encoded message's header is longer.
+# The result table omits a mean message size below this many bytes. The header of an encoded message alone is
+# longer, so such a mean would be misleading.
 SHORTEST = 40
 _OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"

@@ -1,3 +1,3 @@
-"""An independent implementation of the formulas in thesis chapter 4, used as the oracle for goods
-mechanisms.
+"""An independent implementation of the formulas in chapter 4 of Sinha's thesis. Tests compare vicinal's
+mechanisms for private and public goods with it.
 """

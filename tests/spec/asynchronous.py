@@ -48,8 +48,10 @@ def ticks(
     seed: int,
     limit: int = 3000,
 ) -> int:
-    """Simulate asynchronous play and return the tick after which the agents' messages stay within
-    ``tolerance`` of ``target``, in the relative 2-norm.
+    """Simulate agents that best-respond asynchronously, and return the number of time steps (ticks) until
+    they converge.
+
+    They have converged once their messages stay within ``tolerance`` of ``target``, in the relative 2-norm.
     """
     rng = np.random.default_rng([seed, 11])
     n, links, respond = _listening(mechanism)
@@ -71,8 +73,8 @@ def ticks(
             part[t] = old
             rows = acting if new.shape[0] == n else acting[_speakers(mechanism)]
             part[t][rows] = new[rows]
-        # The copy of agent j's demand is sent by its neighbour phi(j), so it changes only when that neighbour
-        # acts.
+        # One neighbour of each agent, given by ``tree.phi``, echoes that agent's demand. Update the echo only
+        # when that neighbour acts.
         if isinstance(mechanism, Summary):
             history[2][t] = np.where(acting[mechanism.tree.phi][:, None], reply[2], history[2][t - 1])
         leaves = acting[speaker] & (rng.random(len(links)) >= weather.loss)
@@ -95,13 +97,16 @@ def _speakers(mechanism: Literal) -> Array:
 
 
 def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], Array], tuple[Array, ...]]]:
-    """Return the number of agents, the links as (receiver, sender) pairs, and a function that computes all
-    agents' best responses to the last message received on each link.
+    """Prepare a mechanism for the simulation of delayed messages.
+
+    Return the number of agents, the links as (receiver, sender) pairs, and a function. The function computes
+    all agents' best responses to the last message received on each link.
     """
     if isinstance(mechanism, Summary):
         tree = mechanism.tree
         own = np.array([tree.at[i, int(tree.phi[i])] for i in range(tree.size)])
-        # For each agent j, the link on which phi(j), the neighbour that copies j's demand, listens to j.
+        # One neighbour of each agent echoes that agent's demand. Find the link from each agent to that
+        # neighbour.
         back = np.array([tree.at[int(tree.phi[j]), j] for j in range(tree.size)])
 
         def summary(history: list[Array], stamp: Array) -> tuple[Array, ...]:
@@ -122,7 +127,8 @@ def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], A
 
     def table(history: list[Array], stamp: Array) -> tuple[Array, ...]:
         Y, Q = history
-        # Entry (i, r) is the last copy of r's demand that agent i received from its next hop towards r.
+        # Demands are relayed along shortest paths. Entry (i, r) is the latest copy of agent r's demand that
+        # has reached agent i.
         proxies = Q[stamp[via], net.hop, np.arange(n)]
         Z = proxies / (mechanism.xi**net.e)[:, :, None]
         Z[np.arange(n), np.arange(n)] = 0.0

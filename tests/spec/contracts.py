@@ -23,8 +23,8 @@ def name(i: int) -> str:
 
 
 class One:
-    """An adapter that presents agent i's utility, taken from the tests' arrays of all agents' utilities, as a
-    vicinal ``Utility``.
+    """One agent's utility as a vicinal ``Utility``. It wraps the tests' own representation, which stores all
+    agents' utilities in arrays.
     """
 
     def __init__(self, v: Utilities, i: int) -> None:
@@ -64,13 +64,16 @@ def messages(literal: Literal, m: tuple[Array, ...]) -> dict[str, Array]:
 def compare(
     literal: Literal, contracts: Mapping[str, Any], hears: Mapping[str, Sequence[str]], m: tuple[Array, ...]
 ) -> None:
-    """Assert that vicinal's best responses and outcomes at the messages m match those of the independent
-    implementation ``literal``, to the relative tolerance ``NEAR``.
+    """Assert that vicinal and the reference implementation ``literal`` give the same best responses and
+    outcomes.
+
+    Both are evaluated at the message profile ``m``, and must agree to the relative tolerance ``NEAR``.
     """
     said = messages(literal, m)
     reply = literal.best_response(m)  # type: ignore[arg-type]
     x, p, t = literal.allocation(m), literal.price(m), literal.tax(m)  # type: ignore[arg-type]
-    # Rounding errors grow with the demands and sums that agents decode from messages. Estimate their size.
+    # Scale the tolerance by the largest message entry or allocation, because rounding errors grow with the
+    # numbers that agents decode from messages.
     size = max(1.0, game.largest(m), game.largest(reply), float(np.abs(x).max()))
     for i, me in enumerate(sorted(contracts)):
         contract = contracts[me]

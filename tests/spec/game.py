@@ -16,8 +16,9 @@ P = TypeVar("P", bound=tuple[Array, ...])
 
 
 def message(mechanism: Literal, m: P, i: int) -> Array:
-    """Extract agent i's message from the profile m of all agents' messages. The result has one column per
-    good, and its rows are in the order of ``mechanism.said_by(i)``.
+    """Extract agent i's message from ``m``, which holds all agents' messages.
+
+    The result has one column per good, and its rows are in the order of ``mechanism.said_by(i)``.
     """
     return np.array([m[part][row] for part, row in mechanism.said_by(i)])
 

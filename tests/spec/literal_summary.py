@@ -1,4 +1,5 @@
-"""Reference formulas for all variants of the summary mechanism (docs/summary.md).
+"""Reference formulas for all variants of the summary mechanism, in which agents exchange sums of demands
+along a tree (docs/summary.md).
 
 A message profile is a triple (y, n, q). y has shape (N, K). n[e] is n_i^j for the directed edge e = (i, j),
 in the order of ``Tree.edges``. q[i] is q_{phi(i)}^i, the echo of i's demand that phi(i) sends.
@@ -13,7 +14,8 @@ import numpy as np
 from tests.spec.model import Array, Tree, Utilities
 
 Profile = tuple[Array, Array, Array]
-# The position of one message row in the tuple of all agents' messages: (index of the array, index within it).
+# All agents' messages are stored together in a tuple of arrays. This type locates one part of a message, such
+# as a demand, as (index of the array, index within it).
 Cell = tuple[int, tuple[int, ...]]
 
 
@@ -58,7 +60,7 @@ class Summary:
         return [(0, (i,)), *edges, *((2, (int(j),)) for j in np.flatnonzero(self.tree.phi == i))]
 
     def B(self, m: Profile) -> Array:
-        """Return, for every edge (i, j), the total demand on j's side of the tree according to j's message.
+        """For every tree edge (i, j), return the total demand that agent j reports for its side of the tree.
 
         The formula is B_i^j = y_j + sum over k in N(j), k != i of n_j^k.
         """
@@ -68,8 +70,8 @@ class Summary:
         return result
 
     def A(self, m: Profile) -> Array:
-        """Return each agent's estimate A_i of the others' total demand: the sum of ``B`` over its
-        neighbours.
+        """Return each agent's estimate of the other agents' total demand. It is the sum of the subtree totals
+        that its neighbours report (see ``B``).
         """
         result = np.zeros_like(m[0])
         np.add.at(result, self.tree.tail, self.B(m))
@@ -89,8 +91,10 @@ class Summary:
         return (self.price(m) * (self.allocation(m) - self.c / self.size)).sum(axis=1)
 
     def squares(self, m: Profile) -> Array:
-        """Return each agent's tax penalty for relaying inaccurately: the total squared error in its sums of
-        demands over subtrees and in its copies of neighbours' demands.
+        """Return the penalty that each agent pays for forwarding other agents' demands inaccurately.
+
+        The penalty is the total squared error in its sums of demands over subtrees and in its copies of
+        neighbours' demands.
         """
         total = np.zeros(self.size)
         np.add.at(total, self.tree.tail, np.square(m[1] - self.B(m)).sum(axis=1))
@@ -101,8 +105,8 @@ class Summary:
         return self.linear(m) + self.squares(m)
 
     def demand(self, A: Array, q: Array) -> Array:
-        """Return each agent's best-response demand, given the others' total demand A and a neighbour's copy q
-        of the agent's own demand.
+        """Return each agent's best-response demand. ``A`` is the other agents' total demand, and ``q`` is the
+        agent's own demand as echoed by a neighbour.
         """
         return A / (self.size - 1) - self.c / self.size + self.v.demand(self.price_at(A, q))
 
@@ -110,7 +114,7 @@ class Summary:
         return self.demand(self.A(m), m[2]), self.B(m), m[0].copy()
 
     def nash_of(self, y: Array) -> Profile:
-        """Return the message profile in which the agents demand y and relay all sums and demands
+        """Return all agents' messages when they demand ``y`` and forward each other's demands and their sums
         accurately.
         """
         return y, np.array([y[behind].sum(axis=0) for behind in self.tree.behind]), y.copy()

@@ -1,5 +1,7 @@
-"""Independent formulas for the private-goods and public-goods mechanisms, in which each message holds a proxy
-(a damped copy) of every agent's demand (docs/mechanism.md).
+"""Reference formulas for the private-goods and public-goods mechanisms (docs/mechanism.md).
+
+Each message holds a copy of every agent's demand, called a proxy. Each agent that relays a demand multiplies
+it by the damping factor xi.
 
 A message profile is a pair (Y, Q) of shapes (N, K) and (N, N, K). Y[i] is y_i, and Q[i, r] is q_i^r, agent
 i's proxy of y_r. Methods take a whole profile and return values for all agents.
@@ -15,7 +17,8 @@ import numpy as np
 from tests.spec.model import Array, Net, Utilities
 
 Profile = tuple[Array, Array]
-# The position of one message row in the tuple of all agents' messages: (index of the array, index within it).
+# All agents' messages are stored together in a tuple of arrays. This type locates one part of a message, such
+# as a demand, as (index of the array, index within it).
 Cell = tuple[int, tuple[int, ...]]
 
 
@@ -42,14 +45,15 @@ class Table:
 
     @property
     def echo(self) -> Array:
-        """For each agent, the number of hops of damping to undo when a neighbour relays the agent's own
-        demand back to it.
+        """For each agent, how many times its demand is multiplied by the damping factor before a neighbour
+        echoes it back. The agent undoes this damping to recover the demand.
         """
         return np.ones(self.net.size) if self.printed else self.net.g
 
     @cached_property
     def _powers(self) -> tuple[Array, Array]:
-        """The factors by which relayed demands have been damped when they reach each agent.
+        """The total damping of each demand on its way to each agent. Every agent that forwards a demand
+        multiplies it by the damping factor xi.
 
         The first array, xi^e(i,r) of shape (N, N, 1), is for the other agents' demands. The second, xi^g_i of
         shape (N, 1), is for an agent's own.
@@ -71,8 +75,10 @@ class Table:
         return [(0, (i,)), *((1, (i, r)) for r in range(self.net.size))]
 
     def decoded(self, Q: Array) -> tuple[Array, Array]:
-        """Decode the relayed demands Q. Return each agent's own demand as relayed back to it, and its sum of
-        the others' demands. Both have shape (agents, goods).
+        """Recover the demands from ``Q``, the scaled-down copies that agents forward to each other.
+
+        Return each agent's own demand as echoed back to it, and its sum of the others' demands. Both have
+        shape (agents, goods).
         """
         n = self.net.size
         Z = Q[self.net.hop, np.arange(n)] / self._powers[0]
@@ -81,8 +87,10 @@ class Table:
         return own, Z.sum(axis=1)
 
     def squares(self, i: int, Y: Array, Q: Array) -> float:
-        """Return agent i's tax penalty: the squared errors in its relayed copies of its own demand, its
-        neighbours' demands and all other demands.
+        """Return the penalty that agent i pays for forwarding demands inaccurately.
+
+        The penalty sums the squared errors in its copies of its own demand, its neighbours' demands and all
+        other demands.
         """
         total = np.square(Q[i, i] - self.xi * Y[i]).sum()
         for r in range(self.net.size):
@@ -93,8 +101,8 @@ class Table:
         return float(total)
 
     def demand(self, own: Array, S: Array) -> Array:
-        """Return each agent's best-response demand, given its own demand as relayed back to it and the sum S
-        of the others' demands.
+        """Return each agent's best-response demand. ``own`` is its own demand as echoed by a neighbour, and
+        ``S`` is the other agents' total demand.
         """
         raise NotImplementedError
 
@@ -103,11 +111,13 @@ class Table:
         return new, self.proxies(*m, new)
 
     def proxies(self, Y: Array, Q: Array, new: Array) -> Array:
-        """Return the damped copies of demands that all agents relay in their best responses. ``new`` holds
-        the demands of those responses.
+        """Return the copies of all demands that each agent forwards in its best response.
+
+        Each copy is multiplied by the damping factor xi. ``new`` holds the agents' own best-response demands.
         """
         n = self.net.size
-        # Entry (i, r) is the copy of r's demand held by i's next hop towards r.
+        # Agent i learns agent r's demand from its neighbour on a shortest path to r. Entry (i, r) is that
+        # neighbour's copy of the demand.
         farther = Q[self.net.hop, np.arange(n)]
         R = np.where(self.net.listens[:, :, None], Y[None], farther)
         R[np.arange(n), np.arange(n)] = new

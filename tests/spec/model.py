@@ -33,8 +33,10 @@ def hops(listens: list[list[int]], start: int) -> list[float]:
 
 
 class Net:
-    """A directed graph with its distances, its next hops, and the delay with which each agent's demand is
-    relayed back to it. Ties between next hops go to the smallest id.
+    """A directed graph with the shortest paths along which agents forward each other's demands.
+
+    It holds the distances, the next hops, and the delay until each agent's demand is echoed back to it. Ties
+    between next hops go to the smallest id.
     """
 
     def __init__(self, graph: nx.Graph) -> None:
@@ -52,16 +54,17 @@ class Net:
                     self.hop[i, i] = min(self.near[i], key=lambda j, i=i: (self.d[j, i], j))
                 else:
                     self.hop[i, r] = min(j for j in self.near[i] if self.d[j, r] == self.d[i, r] - 1)
-        # Count how often a relayed demand has been damped when it reaches agent i. The count is g_i for the
-        # agent's own demand, and e(i,r) for the demand of agent r.
+        # A demand is multiplied by a damping factor each time it is forwarded. e[i, r] counts these
+        # multiplications from agent r to agent i, and g[i] counts them for i's own demand echoed back to i.
         self.g = np.array([self.d[self.hop[i, i], i] for i in range(n)])
         self.e = np.maximum(1, self.d - 1)
         self.diameter = int(self.d.max())
 
 
 class Tree:
-    """A spanning tree, with indices for the sums of demands that are sent along its edges. Each agent i has
-    one neighbour phi(i) that sends i's demand back to it.
+    """A spanning tree along which agents send sums of demands, with the array indices of those sums.
+
+    Each agent i has one neighbour phi(i) that sends i's demand back to it.
 
     Attributes:
         edges: all (i, j) with j in N(i), sorted: the index of n_i^j.
@@ -78,8 +81,8 @@ class Tree:
         self.at = index
         self.tail = np.array([i for i, _ in self.edges])  # the agent i of each edge (i, j)
         self.head = np.array([j for _, j in self.edges])  # the neighbour j of each edge (i, j)
-        # Pair each edge (i, j) with every onward edge (j, k), k != i. The total demand on j's side of the
-        # tree includes the sums of demands for those onward edges.
+        # The total demand beyond an edge (i, j) includes the totals beyond j's other edges (j, k). List these
+        # pairs of edges, so that the totals can be added up.
         pairs = [(index[i, j], index[j, k]) for i, j in self.edges for k in self.near[j] if k != i]
         self.into = np.array([a for a, _ in pairs], dtype=int)
         self.out_of = np.array([b for _, b in pairs], dtype=int)
@@ -137,8 +140,8 @@ class Quadratics:
         return np.einsum("ikl,il->ik", self.H, X) + self.s
 
     def demand(self, P: Array, ridge: Array | float = 0.0) -> Array:
-        """Return each agent's demand at the prices P: the allocation x that maximises its utility minus its
-        payment and the penalty ridge |x|^2 / 2.
+        """Return each agent's demand at the prices ``P``. The demand is the allocation x that maximises
+        utility - payment - ridge * |x|^2 / 2, where ``ridge`` weights an optional penalty.
         """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))
         if P.shape[1] == 1:
@@ -173,7 +176,8 @@ class LogCosh:
         """Return all demands to full precision, by Newton's method safeguarded with bisection."""
         low = self.low + np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))[:, None]
         bend, target = self.high - self.low, self.s - P
-        # Solve low x + bend tanh x = target. Because |tanh x| < 1, the root lies between these two bounds.
+        # The demand x solves the first-order condition low * x + bend * tanh(x) = target. Bracket the root
+        # using |tanh(x)| < 1.
         left, right = (target - bend) / low, (target + bend) / low
         x = target / (low + bend)
         for _ in range(200):

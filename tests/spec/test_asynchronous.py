@@ -32,8 +32,8 @@ def summary(kind: str):
     tree, v = Tree(random_tree(40, 0)), thesis(40, 0)
     a = 1 / v.curvature[0]
     if kind == "plain":
-        # The "plain" variant slows down as the number of agents times their largest inverse curvature grows,
-        # so use only 12 agents.
+        # Use only 12 agents, because the "plain" variant converges slowly on larger networks. Its rounds grow
+        # with the number of agents times their largest inverse curvature.
         tree, v = Tree(random_tree(12, 0)), thesis(12, 0)
         mechanism = Summary(tree, v, 1.02 * 12 * float((1 / v.curvature[0]).max()) / 2, C)
     elif kind == "weighted":

@@ -1,4 +1,6 @@
-"""Tests of the agreed contraction bound against the reference formulas and against actual play."""
+"""Test the bound that agents compute on the contraction factor of their best responses. It is compared with
+reference formulas and with actual best responses.
+"""
 
 from __future__ import annotations
 
@@ -46,8 +48,8 @@ def test_the_bound_is_that_of_section_4(name, kind, mode):
         h = float(v.curvature[0][i])
         ends = (h, h) if mode == "tuned" else (1 / ETA, ETA)
         rows += [row_y(net, i, kind, got.xi, got.delta, 1 / e if kind == "private" else e) for e in ends]
-    # The tolerance allows for cancellation in the test's formula, which subtracts sums that may differ by
-    # only about 1e-5. Their rounding error is 1e-16 per agent.
+    # Allow for cancellation error. The reference formula subtracts sums that may differ by only about 1e-5,
+    # and each sum has a rounding error of 1e-16 per agent.
     assert got.bound == pytest.approx(max(got.xi, *rows), rel=1e-9)
     assert got.bound < 1
 
@@ -88,8 +90,8 @@ UTILITIES = {
 def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind, utilities):
     drawn = UTILITIES[utilities](hears)
     if utilities == "woven" and len(hears) < 5:
-        # Narrow the range of curvatures on small networks. A contraction needs the ratio of the highest to
-        # the lowest curvature to be below the number of agents minus 1.
+        # Use utilities with similar curvatures on small networks. With N agents, the contraction bound
+        # requires highest curvature / lowest curvature < N - 1.
         drawn = samples.woven(hears, eta=1.2)
     routes = samples.routes(hears)
     rules = {"mechanism": f"{kind}-goods", "eta": 6.0, "parameters": "tuned", "unguaranteed": False}
@@ -98,5 +100,6 @@ def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind
     others = set(LAWS) - {"well formed", "contraction"}
     report = check_mechanism(build(kind, certificate), hears, drawn, contraction=claim, without=others)
     report.raise_if_broken()
-    # The contraction bound is tight: it equals the damping xi, and relayed demands contract by exactly xi.
+    # The measured contraction factor must equal its bound. The bound here is the damping factor xi, and each
+    # agent scales the demands that it forwards by exactly xi.
     assert report["contraction"].number == pytest.approx(certificate.bound, rel=1e-6)

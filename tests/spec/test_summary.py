@@ -58,8 +58,8 @@ def log_cosh(
 
 
 def uneven(a: Array, shares: tuple[float, ...]) -> Array:
-    """Return a copy of ``a`` whose leading entries are changed to make up the fractions ``shares`` of its
-    sum.
+    """Return a copy of ``a`` in which the first entries have given shares of the total. For example,
+    ``shares=(0.9,)`` makes the first entry 90 % of the new sum.
     """
     a, k = a.copy(), len(shares)
     if k:
@@ -68,8 +68,8 @@ def uneven(a: Array, shares: tuple[float, ...]) -> Array:
 
 
 def ranges(v: Utilities, kind: str) -> tuple[Array, Array]:
-    """Return each agent's lower and upper bounds on its curvature (public goods) or on its inverse curvature
-    (private goods).
+    """Return the lowest and highest curvature of each agent's utility. For private goods, return the range of
+    1 / curvature instead.
     """
     low, high = v.curvature
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
@@ -250,8 +250,10 @@ def test_the_chosen_neighbour_may_be_any(kind):
 
 
 def test_equal_weights_give_back_the_plain_mechanism():
-    """Test that the "weighted" variant with equal weights matches the "plain" variant, once demands and the
-    price scale delta are both scaled by (N-1)/N.
+    """Test that the mechanism's "weighted" variant reduces to the "plain" one if all agents have equal
+    weights.
+
+    For N agents, the demands and the price scale delta both differ by the factor (N-1)/N.
     """
     tree = Tree(TREES["random"])
     n, v = tree.size, thesis(tree.size, 3)
@@ -269,8 +271,10 @@ def test_equal_weights_give_back_the_plain_mechanism():
 
 
 def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]:
-    """Return the weights that the weighted maximum norm gives to the three parts of the messages: demands,
-    sums of demands over subtrees, and copies of neighbours' demands.
+    """Return the weights of the maximum norm in which best responses are a contraction.
+
+    There is one array for each part of the messages: demands, sums of demands over subtrees, and copies of
+    neighbours' demands.
     """
     n = mechanism.size
     w = mechanism.w if isinstance(mechanism, Weighted) else np.ones(n)
@@ -283,8 +287,10 @@ def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]
 
 
 def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
-    """Return the weighted Jacobian row sum of agent i's best-response demand. k is its inverse curvature
-    -1/v'' for private goods, and its curvature -v'' for public goods.
+    """Return how sensitive agent i's best-response demand is to the other agents' messages.
+
+    The measure is the demand's weighted row sum in the Jacobian. For the agent's utility v, ``k`` is the
+    inverse curvature -1/v'' with private goods, and the curvature -v'' with public goods.
     """
     n, delta = mechanism.size, mechanism.delta
     others = [r for r in range(n) if r != i]
@@ -299,8 +305,10 @@ def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
 
 
 def limit(mechanism: Summary, i: int, k: float) -> float:
-    """Return agent i's contraction bound: the limit of its Jacobian row sum ``y_row`` as the norm's per-hop
-    factor kappa tends to 1.
+    """Return a bound on the contraction factor of agent i's best-response demand.
+
+    The bound is the limit of the Jacobian row sum ``y_row`` as kappa tends to 1. Kappa is the factor by which
+    the norm's weights grow per hop.
     """
     n, delta = mechanism.size, mechanism.delta
     if not isinstance(mechanism, Weighted):
@@ -317,7 +325,8 @@ def limit(mechanism: Summary, i: int, k: float) -> float:
 def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     tree = Tree(TREES[name])
     mechanism = make(kind, tree, thesis(tree.size, 3))
-    # Avoid the best price scale, at which the anchored variants' best-response demands have zero derivatives.
+    # Move the price parameter delta off its optimum. There, the "anchored" variants' best-response demands
+    # have zero derivatives, which would make this test trivial.
     if isinstance(mechanism, Weighted):
         mechanism = replace(mechanism, delta=1.3 * mechanism.delta)
     k = ranges(mechanism.v, kind)[0]
@@ -406,8 +415,8 @@ def test_water_filling_caps_and_shares_the_rest_in_proportion():
 
 @pytest.mark.parametrize("seed", range(20))
 def test_anchored_bound_is_the_own_condition_number(seed):
-    """Test that the anchored variant's contraction bound L is limited by how much each agent's own curvature
-    varies.
+    """Test that the "anchored" variant converges fast if each agent's utility has a nearly constant
+    curvature. Its contraction bound L depends on the range of that curvature.
 
     For w = mid/delta, L <= max (k_hi - k_lo)/(k_hi + k_lo). Also, L < 1 if and only if G < 2(1-w)/(1-2w) or w
     >= 1/2.
@@ -445,7 +454,8 @@ def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     a = 1 / v.curvature[0]
     deltas = (1.02 * n * ETA / 2, 1.02 * n * a.max() / 2, 1.5 * a.sum())
     taken = [relative_rounds(Summary(tree, v, float(delta), C[1]), 6000) for delta in deltas]
-    # The expected round counts r1 and r2 are rounded up to multiples of five, so round the measured ones too.
+    # The first two expected round counts were rounded up to multiples of five, so round the measured ones
+    # too.
     assert [5 * math.ceil(taken[0] / 5), 5 * math.ceil(taken[1] / 5), taken[2]] == [r1, r2, r4]
 
 
@@ -469,7 +479,8 @@ def test_weighted_takes_the_tabled_rounds_on_other_graphs(graph, rounds):
 
 @pytest.mark.parametrize(("n", "rounds", "L"), [(31, 137, 0.818), (127, 29, 0.273)])
 def test_weighted_with_the_recommended_cap_on_small_trees(n, rounds, L):
-    """Test the "weighted" variant's contraction bound L and round count with the default weight cap of 0.45.
+    """Test how fast the "weighted" variant converges when agents' weights are capped at the default of 0.45.
+    Both the round count and the contraction bound L are checked.
 
     The reference counts of 73 rounds (L = 0.69) and 43 (L = 0.27) need caps of 0.39 and 0.21 instead.
     """
@@ -487,8 +498,8 @@ def test_weighted_is_slow_where_the_cap_is_active_and_slower_near_one_half():
     a = uneven(rng.uniform(0.2, 1, 60), (0.6,))
     v = diagonal((-1 / (2 * a))[:, None], rng.uniform(10, 20, (60, 1)))
     taken = [relative_rounds(make("weighted", tree, v, cap)) for cap in (0.49, 0.45, 0.40)]
-    # Compare the round counts only roughly, because the reference values for these weight caps (660, 139 and
-    # 143) were measured on another random tree.
+    # Compare only roughly, because the expected round counts (660, 139 and 143) were measured on another
+    # random tree.
     assert taken[0] == pytest.approx(660, rel=0.05)
     assert taken[1] == pytest.approx(139, rel=0.05)
     assert taken[2] < 150
@@ -543,8 +554,8 @@ def test_anchored_is_exact_after_diameter_plus_one_rounds(name, kind, share):
 
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
-    """Test that the rounds to convergence stay in the expected range for each tree when the agents' curvature
-    estimates are wrong by factors of 0.7 to 1.4.
+    """Test that convergence takes the expected number of rounds when agents misjudge their utilities'
+    curvatures by factors of 0.7 to 1.4.
     """
     for graph, low, high in (
         (nx.balanced_tree(3, 4), 23, 41),

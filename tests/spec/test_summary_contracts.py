@@ -53,8 +53,10 @@ def hears_of(graph):
 
 
 def lives(graph, v, kind):
-    """Run the protocols that precede play. Return, for each agent, its view of the spanning tree, its
-    position in that tree, and the curvature bounds that it contributed.
+    """Run the mechanism's setup phase, in which the agents build a spanning tree.
+
+    Return, for each agent, its view of the tree, its position in it, and the curvature bounds that it
+    contributed.
     """
 
     def life(i):
@@ -68,8 +70,11 @@ def lives(graph, v, kind):
 
 
 def pair(graph, v, kind):
-    """Build the summary mechanism twice on the same spanning tree. Return the tests' independent
-    implementation, vicinal's contract for each agent, and each agent's parameters.
+    """Build the reference implementation and vicinal's implementation of the summary mechanism on the same
+    spanning tree.
+
+    Return the reference, vicinal's allocation and tax rule (contract) for each agent, and each agent's
+    parameters.
     """
     found = lives(graph, v, kind)
     names = sorted(found)
@@ -120,8 +125,8 @@ def test_weights_price_scale_and_bound_are_those_of_the_literal_choice(instance)
         np.testing.assert_allclose(mine.weight, w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.rest, 1 - w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.delta, literal.delta, rtol=1e-13)
-        # Agents compute the contraction bound L from network-wide aggregates. Their value may exceed the
-        # exact one, but must not be below it.
+        # Agents bound the contraction factor using only network-wide aggregates. Their bound may therefore
+        # exceed the exact value L, but must never be below it.
         assert mine.limit >= L - 1e-14
         assert mine.limit < 1 or L >= 1
 
@@ -135,7 +140,7 @@ def residual_of(mine, hears, said):
 
 
 def unit(literal):
-    """Return the constant ratio of vicinal's norm of messages to the norm in the tests' independent formulas.
+    """Return the factor that converts a message norm from the reference implementation's scale to vicinal's.
 
     For the plain variant the reference has weights 1, while vicinal has 1/N and rescales y by N/(N-1).
     """
@@ -144,8 +149,9 @@ def unit(literal):
 
 
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
-    """Test that every message entry counts towards some agent's residual. Together the residuals must give
-    the weighted norm of the difference between all best responses and all messages.
+    """Test that the agents' convergence measures (residuals) together cover every entry of every message.
+
+    Combined, they must equal the weighted norm of the difference between all best responses and all messages.
     """
     _, hears, literal, mine, _ = instance
     weights = norm_weights(literal, 1.0)
@@ -160,8 +166,10 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
 
 
 def test_the_residual_promises_the_allocation(instance):
-    """Test that the allocation error is at most ``amplification`` times the residual. The test uses 30 random
-    message profiles and, for quadratic utilities, the profile with the largest error per residual.
+    """Test that the allocation is nearly optimal whenever the messages are close to their best responses.
+
+    The allocation error must be at most ``amplification`` times that distance (the residual). The test uses
+    30 random message profiles and, for quadratic utilities, the profile with the largest error per residual.
     """
     _, hears, literal, mine, agreed = instance
     x, _, nash = solution(literal)
@@ -176,9 +184,10 @@ def test_the_residual_promises_the_allocation(instance):
         off = np.abs(literal.allocation(m) - x).max()
         assert off <= factor * residual_of(mine, hears, contracts.messages(literal, m)) * (1 + 1e-9)
     if isinstance(literal.v, Quadratics):
-        # Compute the largest allocation error for residuals up to 1. A message error e causes the allocation
-        # error X e and the residual (J - 1) e, where J is the best response's Jacobian. The answer is thus
-        # the largest row sum of X (J - 1)^-1, with the weights of the norm.
+        # Compute the worst ratio of allocation error to residual (best response minus message). Let X and J
+        # be the Jacobians of the allocation and the best response. A message error e gives the allocation
+        # error X e and the residual (J - I) e. The worst ratio is thus the largest weighted row sum of X (J -
+        # I)^-1.
         size = game.flat(literal.zero()).size
         rest = literal.allocation(literal.zero())
         X = np.array([(literal.allocation(game.unflat(literal, e)) - rest)[:, 0] for e in np.eye(size)]).T
@@ -208,7 +217,10 @@ def test_the_comparison_tells_variants_apart():
 
 
 def kit(graph, v, kind):
-    """Return the arguments of ``check_mechanism``, including the agents' contraction bound and its norm."""
+    """Return the arguments for testing the summary mechanism with ``check_mechanism``.
+
+    They include the contraction bound that the agents compute, and the norm in which it holds.
+    """
     literal, _, agreed = pair(graph, v, kind)
     L = next(iter(agreed.values())).limit
     claim = None

@@ -141,7 +141,8 @@ def test_e1_exponent_one_is_wrong_where_the_echo_is_longer(kind):
     ]
     assert off[0] <= 1e-13 * game.largest(nash)
     assert off[1] > 1e-3
-    # With the exponents as printed in the thesis, play converges to an inefficient allocation.
+    # Sinha's thesis misprints exponents of the damping factor. With those exponents, best responses converge
+    # to an inefficient allocation.
     ends = []
     for one in (mechanism, printed):
         m = one.zero()
@@ -194,8 +195,8 @@ def test_e4_nash_demand_without_the_equal_share_is_no_fixed_point():
 
 @pytest.mark.parametrize(("delta", "row"), [(3, 1.53), (10, 1.16), (100, 1.016)])
 def test_e9_printed_curvature_condition_does_not_bound_the_rows_for_two_goods(delta, row):
-    # All four agents have the inverse curvature matrix (-Hess v)^-1 = [[1, 0.9], [0.9, 1]]. The damping xi is
-    # close enough to 1 to have no effect.
+    # Give all four agents a utility whose negated Hessian has the inverse [[1, 0.9], [0.9, 1]]. Set the
+    # mechanism's damping factor so close to 1 that it has no effect.
     H = -np.linalg.inv(np.array([[1.0, 0.9], [0.9, 1.0]]))
     v = Quadratics(np.tile(H, (4, 1, 1)), np.full((4, 2), 10.0))
     mechanism = Private(Net(nx.complete_graph(4)), v, 1 - 1e-9, float(delta), c=np.zeros(2))
@@ -217,8 +218,10 @@ def test_e10_two_agents_have_a_row_sum_above_one_at_every_delta(delta):
 
 
 def row_y(net: Net, i: int, kind: str, xi: float, delta: float, curvature: float) -> float:
-    """Return the Jacobian row sum of agent i's best-response demand, by the formula for L_i in
-    docs/private-goods.md or docs/public-goods.md.
+    """Return how sensitive agent i's best-response demand is to the other agents' messages.
+
+    The measure is the demand's row sum in the Jacobian, called L_i in docs/private-goods.md and
+    docs/public-goods.md.
     """
     n, g = net.size, net.g[i]
     S = sum(xi ** -net.e[i, r] for r in range(n) if r != i)
@@ -246,8 +249,8 @@ def test_rows_of_the_jacobian_sum_to_the_formulas(kind, name):
 
 
 def block_rows(jacobian: Array, goods: int) -> Array:
-    """Split the Jacobian into blocks of size goods x goods, and return the sum of the blocks' Euclidean
-    operator norms in each row of blocks.
+    """Return the row sums of a Jacobian, treating each goods x goods block as one entry. Each block
+    contributes its spectral norm.
     """
     size = len(jacobian) // goods
     blocks = jacobian.reshape(size, goods, size, goods).transpose(0, 2, 1, 3)
@@ -256,14 +259,18 @@ def block_rows(jacobian: Array, goods: int) -> Array:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
-    """Test that, for two non-separable goods, the Jacobian's row sums of block norms match the formulas. Its
-    row sums over single entries exceed 1, although its spectral radius does not.
+    """Test that bounding the contraction factor for two interacting goods needs a norm that treats the goods
+    together.
+
+    The Jacobian's row sums of block norms must match the formulas. Its row sums over single entries exceed 1,
+    although its spectral radius does not.
     """
     n, low, high = 5, 0.8, 2.8  # a contraction needs high / low (here 3.5) to be below n - 1
     net, v = Net(strong_digraph(n, 0.3, seed)), rotated(n, 2, low, high, seed)
     eps = 1e-4
 
-    # The formula below needs a price scale of at least n - 1 times the largest inverse curvature.
+    # The contraction bound for private goods assumes that the price parameter delta is at least (number of
+    # agents - 1) / lowest curvature.
     delta = 1.05 * (n - 1) / low
     private = game.jacobian(Private(net, v, 1 - eps, delta, c=np.zeros(2)))
     rows = block_rows(private, 2)
@@ -273,7 +280,8 @@ def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
         assert rows[i] == pytest.approx(expected, rel=1e-11)
     assert rows.max() < 1
 
-    # The formula below needs a price scale of at least the largest curvature divided by n.
+    # The contraction bound for public goods assumes that the price parameter delta is at least highest
+    # curvature / number of agents.
     delta = 1.05 * high / n
     public = game.jacobian(Public(net, v, 1 - eps, delta))
     rows = block_rows(public, 2)
@@ -303,8 +311,10 @@ def test_private_play_does_not_depend_on_xi_in_the_variables_q_over_xi_to_the_d(
 
 
 def proof(net: Net, kind: str) -> tuple[float, float]:
-    """Return (eps, delta) as the thesis' convergence proof chooses them, using exact fractions. The damping
-    is xi = 1 - eps, and delta is the price scale.
+    """Return the mechanism parameters that the convergence proof in Sinha's thesis chooses.
+
+    The result is (eps, delta), computed with exact fractions. The damping factor is xi = 1 - eps, and delta
+    is the price scale.
     """
     n, eta = net.size, Fraction(ETA)
     eps = Fraction(0.75) if kind == "private" else Fraction(0.99 * (1 - math.sqrt((n - 1) / n)))
@@ -334,8 +344,11 @@ def test_the_procedure_of_the_proof_gives_the_printed_parameters_of_the_tree():
 
 @pytest.mark.parametrize("seed", range(2))
 def test_on_random_graphs_of_the_same_kind_it_gives_the_printed_xi(seed):
-    """Test that the convergence proof's damping xi on random graphs matches Table 1 of the thesis. The price
-    scale delta matches only roughly, because the thesis does not publish its graph.
+    """Test that the parameters chosen by the convergence proof reproduce Table 1 of Sinha's thesis on random
+    graphs.
+
+    The damping factor xi matches. The price scale delta matches only roughly, because the thesis does not
+    publish its graph.
     """
     net = Net(erdos_renyi(31, 0.3, seed))
     private, public = proof(net, "private"), proof(net, "public")

@@ -14,8 +14,8 @@ CAPACITY = 5.0
 
 
 def builder(contract=PrivateGoods, capacity=CAPACITY, xi=0.95, margin=1.02):
-    """Return a function that builds an instance of the class ``contract`` for each agent, as
-    ``check_mechanism`` requires.
+    """Return the factory that ``check_mechanism`` calls to build each agent's allocation and tax rule, as an
+    instance of ``contract``.
 
     The parameter delta is ``margin`` * N * a / 2, for N agents whose largest inverse curvature is a.
     """
@@ -183,7 +183,9 @@ class ShowsAnOwnPrice(Mutant):
 
 
 class PaysAnOwnPrice(Mutant):
-    """A mutant whose price includes the agent's own demand, while the best response ignores this."""
+    """A faulty mechanism in which an agent's own demand raises its price. ``best_response`` ignores this
+    effect.
+    """
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -245,8 +247,8 @@ class EchoOfOne(Mutant):
 
 
 class Hesitates(Mutant):
-    """A mutant whose best response is biased towards its equilibrium message, and so is optimal only at the
-    equilibrium.
+    """A faulty mechanism that biases each best response towards the agent's equilibrium message. The response
+    is therefore optimal only at the equilibrium.
     """
 
     nash: np.ndarray  # set by the test
@@ -281,8 +283,8 @@ class PaysForSilence(Mutant):
 
 
 class LooksAtDemandOnly(Mutant):
-    """A mutant whose convergence test looks only at the demand. It ignores the rest of the message (the
-    proxies for the agents' demands), so a run could stop before those converge.
+    """A faulty mechanism that tests only each agent's own demand for convergence. Messages also carry copies
+    of all agents' demands, so a run could stop before those copies converge.
     """
 
     def residual(self, reply, message, view):

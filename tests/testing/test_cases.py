@@ -18,7 +18,8 @@ pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 @pytest.mark.parametrize("mechanism", plugins.names())
 def test_answer_and_verdict_do_not_depend_on_units(mechanism, shape):
     case = round_number_case(mechanism, shape)
-    # Run each problem variant in just one choice of units. The choices rotate, so that all are covered.
+    # Test each problem variant in only one system of units. Successive variants use different systems, so
+    # that all are covered.
     units = case.units[SHAPES.index(shape) % len(case.units)]
     overrides = {"mechanism.rounds": 100} if mechanism.startswith("apex") else {}
     check_case(replace(case, units=[units]), overrides=overrides).raise_if_broken()

@@ -77,7 +77,8 @@ class Dice(Halving):
     rng = np.random.default_rng()
 
     def update(self, said):
-        # The perturbation is small enough to pass the convex hull check.
+        # Keep the noise tiny, so that this faulty rule still passes the check that beliefs lie in the convex
+        # hull of past messages.
         return {
             j: message - 1e-14 * self.rng.random() * message for j, message in super().update(said).items()
         }
@@ -179,7 +180,8 @@ BROKEN = {
 @pytest.mark.parametrize("make", BROKEN, ids=lambda make: make.__name__)
 def test_a_mutant_breaks_its_law(make):
     broken = set(check_learning(make).broken)
-    # Randomness and shared state can also fail other checks, such as continuing bit for bit after a restore.
+    # The faulty rules that use randomness or shared state may fail more than their intended check. For
+    # example, they may behave differently after a snapshot is restored.
     allowed = {
         Dice: {"snapshot and restore"},
         SharesMemory: {"snapshot and restore", "within what was heard"},

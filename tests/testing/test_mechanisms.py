@@ -116,8 +116,8 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
 
 def test_a_nash_message_that_is_wrong_where_nobody_reads_is_no_fixed_point():
     _, nash = instance(builder(), TREE)
-    # Change the number in n03's message that stands for n04's demand. Agent n03 is a leaf and no agent reads
-    # that number, so the change affects no allocation and no other agent's best response.
+    # Corrupt agent n03's copy of n04's demand. No agent reads that copy, because n03 is a leaf. The
+    # allocations and the other agents' best responses therefore stay the same.
     wrong = {**nash, "n03": nash["n03"].copy()}
     wrong["n03"][1 + 4] += 1e-6
     report = check(PrivateGoods, nash=wrong)
@@ -137,8 +137,10 @@ def test_handing_out_more_than_there_is_is_not_feasible():
 
 
 def certificate(hears, xi, goods=1):
-    """Return the theoretical bound on the factor by which private-goods best responses shrink distances in
-    the maximum norm. It assumes one good and known curvatures.
+    """Return the theoretical bound on the contraction factor of best responses in the private-goods
+    mechanism.
+
+    The bound is in the maximum norm, and assumes one good and known curvatures.
     """
     routes, utilities = samples.routes(hears), samples.quadratics(hears, goods, eta=5.0)
     a = {i: float(1 / u.curvature[0][0]) for i, u in utilities.items()}
@@ -188,8 +190,8 @@ def test_weights_of_the_norm_are_used():
 
 
 def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
-    """Test that, for two separable goods, the contraction factor is the same whether the goods are combined
-    by the Euclidean norm (``block=True``) or by the maximum norm.
+    """Test that the Euclidean norm over goods (``block=True``) and the maximum norm give the same contraction
+    factor if the two goods do not interact.
     """
     numbers = []
     for block in (False, True):

@@ -57,8 +57,8 @@ def test_private_goods_keep_all_laws_whatever_the_utilities(graph, utilities):
 
 
 def test_the_fifth_term_is_what_anchors_the_public_response():
-    """Test that removing the fifth term of the public-goods tax, a quadratic penalty on the agent's demand,
-    is detected. The payoff stays concave, but ``best_response`` no longer maximises it.
+    """Test that the checks detect a public-goods tax that lacks its quadratic penalty on the agent's demand
+    (the fifth term). The payoff stays concave, but ``best_response`` no longer maximises it.
     """
 
     class WithoutFifthTerm(PublicGoods):

@@ -23,9 +23,9 @@ from vicinal.topologies.from_python import load
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
-# Test each mechanism on one problem. The variants "zeros" and "corner" add problems with two agent types and
-# with bounded shares. Checks that need other settings are made to fail in test_apex_fairness.py,
-# test_partitions.py, test_probe.py and test_consistency.py.
+# The (mechanism, problem variant) pairs to test, at least one per mechanism. The variant "zeros" has two
+# agent types, and "corner" has bounded shares. Some checks can fail only with other settings; see
+# test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
 CASES = [(name, "zeros" if name == "fair" else "random") for name in plugins.names()]
 CASES += [("private-goods", "corner"), ("summary", "zeros")]
 
@@ -46,8 +46,9 @@ def reward_long_reports(amounts, game, reports):
     return {i: x * len(reports[i][i]) ** 2 for i, x in amounts.items()}
 
 
-# In these mechanisms the check `best-deviation` tests the mechanism's own code, so altered results cannot
-# make it fail. Each entry names a function to patch, and the fault to apply to its result.
+# For these mechanisms, altering a run's results cannot make the `best-deviation` check fail, because it
+# examines the mechanism's code. So inject a bug instead: each entry gives a function to patch and a way to
+# corrupt its return value.
 FAULTY_RULES = {
     "apex-voting": ("apex.ballot.Menu.certificate", understate),
     "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
@@ -134,7 +135,8 @@ def ticks_that_never_fail(view, evidence, faults):
 @pytest.mark.parametrize(("mechanism", "shape"), CASES)
 def test_every_tick_can_fail(mechanism, shape, tmp_path):
     overrides = {"mechanism.rounds": 12} if mechanism.startswith("apex") else {}
-    # Connect the agent to both links, because the maxmin mechanism lets agents claim only connected links.
+    # In the maxmin mechanism, links are graph nodes and an agent can claim only adjacent ones. Connect every
+    # agent to both links.
     if mechanism == "maxmin":
         nodes = ["a1", "a2", "a3", "a4", "l1", "l2"]
         overrides = {"topology": {"nodes": nodes, "edges": [[i, j] for i in nodes[:4] for j in nodes[4:]]}}

@@ -33,7 +33,8 @@ IDENTIFIER = re.compile(
     r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I
 )
 WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
-# In the second row of a header, these labels stand above a column of names.
+# A table's header may have two rows, as in "From,To" above "Bus,Bus". This pattern matches the second-row
+# labels of columns that hold names.
 SUBHEADING = re.compile(r"-?|[(\[]\D*[)\]]|units?|name|id|no\.?|number|good|link|resource|bus|node", re.I)
 # These invisible characters are removed from input. They come from fixed-width exports and web pages, and
 # would make equal names differ.
@@ -149,13 +150,15 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
         return [], [], separator
     data = next((k for k in wide if any(map(_marks, rows[k][1]))), 0)
     widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
-    # Accept a first row that starts with an empty cell as the header, although later rows have more filled
-    # cells. The empty cell belongs to an unnamed index column.
+    # The header is normally the fullest row above the data. But if the first row starts with an empty cell,
+    # use that row: the cell is the blank heading of an index column.
     if not rows[wide[0]][1][0]:
         widest = wide[0]
     start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), widest)
     if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
-        start -= 1  # This is a saved pandas Series with an unnamed index, so the header is the row above.
+        # The row chosen as the header holds data, so use the row above. This happens when pandas saved a
+        # Series with an unnamed index.
+        start -= 1
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     header = rows[start][1]
     body: Rows = []

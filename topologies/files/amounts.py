@@ -52,7 +52,8 @@ def _detect_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
         if "," in text or "." in text:
             marks = _marks(text)
             if marks == "," and "(" in text and "." not in text and separator != ";":
-                marks = ".,"  # (10,12) could be a pair, so it is no evidence of decimal commas.
+                # Text such as "(10,12)" may be a pair of integers, so allow either decimal mark.
+                marks = ".,"
             if len(marks) == 1 or "," in text or separator == ";":
                 first.setdefault(marks, f"{text} ({place})" if place else text)
     if "." in first and "," in first:

@@ -54,8 +54,8 @@ def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
 
 
 def _separator(lines: Sequence[str], *, blanks: bool) -> str:
-    """Detect the character that separates cells. It is usually whichever of tab, semicolon, bar and comma
-    occurs in the most lines, or a space if none is frequent.
+    """Detect the character that separates a table's cells. The candidates are tab, semicolon, bar and comma,
+    and the one found in the most lines usually wins. If none is frequent, return a space.
     """
     # Ignore networkx edge attributes such as {'weight': 1, 'colour': 2}, whose commas are not separators.
     heads = [re.sub(r"\{[^{]*\}|\{.*", "", line) if "{" in line else line for line in lines]
@@ -70,10 +70,11 @@ def _separator(lines: Sequence[str], *, blanks: bool) -> str:
     found = {mark: sum(mark in head for head in heads) for mark in "\t;|,"}
     best = max(found, key=lambda mark: found[mark])
     if not blanks and found[best] > 1 and not any(best not in head for head in heads[-found[best] :]):
-        # Accept this separator even if most lines lack it. The lines that contain it are all at the end of
-        # the file, so they form a table below a title.
+        # The lines with this separator are all at the end of the file, which suggests a table below a title.
+        # Accept the separator even if most lines lack it.
         return best
-    # In a space-separated list, treat tabs as spaces, so that two tabs do not create an empty cell.
+    # If a file separates cells with spaces, treat its tabs as spaces too. Otherwise two consecutive tabs
+    # would create an empty cell.
     return best if 2 * found[best] > len(heads) and (best != "\t" or not blanks) else " "
 
 

@@ -63,8 +63,8 @@ def columns_of(rows: Rows) -> Columns:
             if one in heads and other in heads:
                 a, b = heads.index(one), heads.index(other)
                 below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
-                # Accept this row as the header only if its two endpoint headings do not recur in later rows.
-                # Words that recur are node names.
+                # Words such as "from" and "to" could be headings or node names. Treat them as headings only
+                # if they do not appear again in later rows.
                 if not below & {cells[a], cells[b]}:
                     return _named(k, _merge_headers(rows, k, a, b), a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
@@ -82,7 +82,8 @@ def columns_of(rows: Rows) -> Columns:
         return Columns()
     if numbered or (len(cells) > 3 and not {row[0] for row in others} & {row[1] for row in others}):
         raise Unreadable(f"line {line}: unknown header {listed(cells)}; {_NAME_THEM}")
-    # The header is unknown, but two columns of names precede numbers, so take those two as the endpoints.
+    # The headings are not recognised, but the table has two columns of names followed by numbers. Take those
+    # two columns as the edges' endpoints.
     return _named(first, heads, 0, 1)
 
 
@@ -102,8 +103,10 @@ def _select_columns(rows: Rows, names: Sequence[str]) -> Columns:
 
 
 def _merge_headers(rows: Rows, row: int, a: int, b: int) -> list[str]:
-    """Return the normalised column names of a header row. If it names no capacity, take that name from the
-    other row of a two-row header, such as "Capacity" above "MW".
+    """Return the normalised column names of an edge list whose header may span two rows.
+
+    If the row ``row`` names no capacity column, take that name from the other row, as in "Capacity" above
+    "MW".
     """
     heads = [fold_header(cell) for cell in rows[row][1]]
     if any(map(_CARRIES.fullmatch, heads)):
@@ -122,7 +125,8 @@ def _has_subheader(rows: Rows, row: int, a: int, b: int) -> bool:
     if not 0 <= row < len(rows) - 1:
         return False
     cells = rows[row + 1][1]
-    # Two different names could be an edge.
+    # A row with two different names in the endpoint columns could be an edge, so it is not part of the
+    # header.
     ends = {end for k in (a, b) if (end := _cell(cells, k))}
     return len(ends) < 2 and all(map(SUBHEADING.fullmatch, ends)) and not any(map(NUMBER.match, cells))
 
@@ -138,8 +142,10 @@ def _named(row: int, heads: Sequence[str], a: int, b: int, capacity: int | None 
 
 
 def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
-    """Return whether a row looks like the header of an edge list. Its third cell must be text above a numeric
-    column, and its first two cells must not occur as node names below.
+    """Return whether a row looks like the header of an edge list.
+
+    Its third cell must be text above a numeric column, and its first two cells must not occur as node names
+    below.
     """
     if len(cells) < 3 or not below or not cells[2] or NUMBER.match(cells[2]) or cells[2].startswith("{"):
         return False

@@ -42,7 +42,8 @@ def names_of(sheet: GraphData, names: Names | None) -> dict[str, str]:
     called = {node: label or node for node, label in sheet.nodes.items()}
     times = Counter(called.values())
     called = {node: name if times[name] == 1 else f"{name} {node}" for node, name in called.items()}
-    # Appending ids to repeated labels did not make the names unique, so name all nodes by their ids.
+    # Nodes that share a label have had their ids appended. If names still collide, name all nodes by their
+    # ids alone.
     if len(set(called.values())) < len(called):
         return {node: node for node in sheet.nodes}
     return called

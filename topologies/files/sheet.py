@@ -105,8 +105,8 @@ class GraphData:
                 raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
 
     def without_groups(self, groups: set[str]) -> None:
-        """Remove the nodes in ``groups`` that have no edges. Such nodes are only containers for other nodes
-        in the graph file.
+        """Remove the nodes that the graph file uses only to group other nodes. These are the nodes in
+        ``groups`` that have no edges.
         """
         touched = {end for link in self.links for end in (link.a, link.b)}
         if idle := [node for node in self.nodes if node in groups and node not in touched]:

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.files.cells import Rows
 
 Form = Literal["edges", "adjacency", "matrix"]
-# This maps each symbol between two node names to whether the edge is directed. None follows the graph's
-# default.
+# Whether each edge symbol, as in "a -> b", denotes a directed edge. None means that the graph's default
+# applies.
 _ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}
 
 
@@ -171,8 +171,8 @@ def _named(rows: Rows) -> int | None:
     if len(rows) > 2 * len(columns) + _MORE:  # too many rows for a matrix
         return None
     named = {cell for cell in columns if cell}
-    # An empty top-left cell suggests an adjacency matrix, unless the first column holds integers. Those may
-    # just be the row numbers of a saved data frame.
+    # An empty top-left cell suggests an adjacency matrix. But a saved data frame also has one, above its row
+    # numbers, so ignore this hint if the first column holds integers.
     indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])
     if not corner and not indexed and len(named) > 1 and not any(map(NUMBER.match, named)):
         return first

@@ -100,8 +100,8 @@ class FigureStyle:
 
     @property
     def height(self) -> float:
-        """The multiplier for panel heights. Narrow figures get lower panels, in proportion to the square root
-        of the figure's width.
+        """The factor by which panel heights are scaled. It grows with the square root of the figure's width,
+        so narrow figures get shorter panels.
         """
         return math.sqrt(self.width / WIDTH)
 
@@ -266,7 +266,9 @@ def inches_of(axes: Any) -> tuple[float, float]:
 
 
 def _brief(text: str) -> str:
-    """Wrap the first line of a label for narrow axes, and keep the rest only if it is short."""
+    """Shorten a label for a narrow plot. Wrap its first line, and drop the remaining text unless that is
+    short.
+    """
     name, _, more = text.partition("\n")
     return textwrap.fill(name.rstrip(","), _SHORT) + (f"\n{more}" if 0 < len(more) <= _SHORT else "")
 

@@ -97,8 +97,8 @@ def draw_convergence(axes: Any, run: Run, inches: float) -> None:
     """Draw the error curves of one run and a line at its tolerance."""
     labels: list[Label] = []
     curves = list(_curves(run))
-    # Choose a linear or logarithmic axis from the first non-zero curve, because the other curves may contain
-    # only rounding noise.
+    # Let only the first non-zero error curve decide whether the y axis is logarithmic. The other curves may
+    # be just rounding noise.
     _scale(axes, [curve.errors for curve in curves if (curve.errors.values > 0).any()][:1])
     for curve in curves:
         x, y = _shown(axes, curve.errors)
@@ -210,8 +210,8 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
                 yield DistanceCurve(
                     tax_balance(run.record), "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1]
                 )
-        # If only some agents were recorded, skip curves of the largest distance: the maximum could belong to
-        # an unrecorded agent.
+        # Plot the largest error over all agents only if all were recorded. Otherwise the true maximum could
+        # be missing from the data.
         elif quantity.log and not (run.partly and quantity.distance):
             text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
             yield DistanceCurve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
@@ -243,7 +243,8 @@ def _certified(axes: Any, run: Run) -> list[Label]:
 def _promise(axes: Any, run: Run, x: float) -> None:
     tolerance = run.result.numbers.get("tolerance")
     if not tolerance:
-        return  # the result must be exact or lie in a range, so there is no tolerance to draw
+        # Some runs have no tolerance to draw, because their result must be exact or merely lie in a range.
+        return
     promised = run.result.numbers.get("guaranteed", True)
     word = "tolerance" if promised else "tolerance (not guaranteed)"
     axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))

@@ -33,16 +33,18 @@ if TYPE_CHECKING:
     from vicinal.runner.show.figures.run import Run
     from vicinal.runner.show.figures.series import Series
 
-# Panel names accepted for every run. The other names come from ``Quantity.key``.
+# The figure panels that a user can request for any run. A run also offers panels for its own quantities, such
+# as allocations, named by ``Quantity.key``.
 ALWAYS = ("convergence", "messages", "graph")
 MOST_RUNS = 28  # The maximum number of runs in one figure, limited by the distinguishable line styles.
 MOST_GRAPHS = 4
 MOST_PANELS = 40
 MOST_GOODS = 3  # with more goods than this, the default figure omits the per-good panels
-_OVERVIEW_PANELS = 8  # maximum number of line plots in an overview without a convergence panel
+# The maximum number of line plots in a run's default figure, if that figure has no convergence plot.
+_OVERVIEW_PANELS = 8
 _TALL, _FLAT = 4.1, 2.3  # panel heights in inches
-# The side length of a graph drawing in inches, and the fraction of the figure's width that remains beside the
-# colour bar.
+# _SIDE is the side length of a graph drawing, in inches. _BESIDE_BAR is the fraction of the figure's width
+# that the colour bar leaves free.
 _SIDE, _BESIDE_BAR = 5.4, 0.86
 _HEAD = 0.5  # height of the title in inches
 USUAL = FigureStyle()
@@ -79,7 +81,8 @@ def overview(run: Run) -> tuple[str, ...]:
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
     first = run.quantities[0]
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
-    # Skip per-link quantities that have target values, because the convergence panel shows their errors.
+    # A per-link quantity needs no panel of its own if its correct values are known, because the convergence
+    # panel already plots its error.
     links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
 
@@ -117,8 +120,9 @@ def _shows_convergence(run: Run) -> bool:
 
 
 def _recorded_keys(run: Run) -> tuple[str, ...]:
-    """Return the keys of the quantities that were recorded in at least two rounds, limited to as many as fit
-    into the default figure.
+    """Choose the quantities to plot as curves in the default figure, and return their keys.
+
+    A quantity must have been recorded in at least two rounds, and must still fit into the figure.
     """
     keys, room = [], _OVERVIEW_PANELS if len(run.record) else 0
     for key in dict.fromkeys(quantity.key for quantity in run.quantities if quantity.key not in ALWAYS):
@@ -328,8 +332,10 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
 
 
 def _outcome_panels(runs: Sequence[Run], name: str, agents: Sequence[str]) -> list[Panel]:
-    """Return panels of the agents' final values if ``name`` is "outcome" or a quantity that was recorded in
-    too few rounds for a curve. Otherwise return [].
+    """Return figure panels that show the agents' final values instead of curves.
+
+    They apply if ``name`` is "outcome", or names a quantity that was recorded in too few rounds for a curve.
+    Otherwise return [].
     """
     column = next((q.name for q in runs[0].quantities if q.key == name and q.of == "agent"), None)
     if column is None:

@@ -160,8 +160,9 @@ def _scale(axes: Any, every: Sequence[Series]) -> None:
 
 
 def shows_targets(series: Series) -> bool:
-    """Return whether to mark the target values that the lines should converge to. Targets are marked if any
-    are known and at most ``MANY`` are distinct.
+    """Return whether the plot should mark the values that its lines should converge to.
+
+    At least one such value must be known, and at most ``MANY`` may be distinct.
     """
     return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MANY
 

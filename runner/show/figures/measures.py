@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
 Vector = NDArray[np.float64]
 
-# The part of the error curve used to estimate the convergence rate, as fractions of the range of log(error).
-# Smaller errors are dominated by rounding, and larger ones by the initial transient.
+# The convergence rate is fitted to the middle of the error curve, because rounding distorts small errors and
+# the initial transient distorts large ones. These limits are fractions of the range of log(error).
 _FIT_FROM, _FIT_TO = 0.15, 0.75
 _FIT_POINTS = 8
 

@@ -86,9 +86,11 @@ class Run:
 
     @cached_property
     def play(self) -> int:
-        """The first round after setup, that is, the first in which a quantity was recorded."""
-        # An unfinished run lists every measurement as a quantity, including those recorded during setup. Use
-        # only its first quantity to detect the end of setup.
+        """The first round after the agents' setup phase. It is detected as the first round with a recorded
+        value of a plotted quantity, such as the allocation.
+        """
+        # Setup ends when the first plottable quantity is recorded. For an unfinished run, the list of
+        # quantities also includes setup measurements, so use only its first entry.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))

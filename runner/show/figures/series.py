@@ -82,8 +82,8 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
         return []
     count = values.shape[2]
     nothing = [math.nan] * count
-    # Ignore target vectors whose length differs from the recorded vector's. A protocol may record more or
-    # fewer entries than its result has.
+    # A protocol may record a vector of a different length than its final result. The expected final values
+    # (targets) then do not fit the recorded ones, so ignore them.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
     targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
     entries = run.result.presentation.get("names", {}).get(quantity.each, ())

@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 
 # Seconds between polls of the directory. The recorder writes once per second.
 LOOK_EVERY = 0.5
-# Seconds between reads of the measurement files while the broker delivers the same data. Fewer reads leave
-# more CPU time for the run.
+# Seconds between reads of a run's measurement files while the page is connected to the broker. The broker
+# delivers the same data, so reads can be rare, which leaves more CPU time for the run.
 READ_EVERY = 5.0
-# Stop reconnecting to the broker after MOST_LOSSES consecutive connections shorter than LASTING seconds.
-# Otherwise two pages would disconnect each other forever, because the embedded Mosquitto uses their common
-# user name as the client id.
+# Two page servers for one run can disconnect each other forever, because the embedded Mosquitto uses their
+# shared user name as the client id. So stop reconnecting after MOST_LOSSES consecutive connections that each
+# last less than LASTING seconds.
 MOST_LOSSES, LASTING = 5, 5.0
 # One-character codes for the agent states sent to the browser.
 UNKNOWN, JOINING, UP, DONE, GONE, DOWN = "-", "j", "u", "d", "g", "x"
@@ -191,14 +191,16 @@ class Follower:
         if len(complete):
             frames = self._frames()
             self._load(frames, complete)
-            frames.generation += self.frames.generation  # makes browsers reload all frames
+            # A new generation number makes browsers reload all measurements.
+            frames.generation += self.frames.generation
             self.frames = frames
         self.events = self._happened()
         self._conclude()
 
     def _load(self, frames: Frames, found: record.Record) -> None:
-        """Load the recorded measurements into the display frames. For a finished run, omit the rounds after
-        the one that produced the outcome.
+        """Load a run's recorded measurements into ``frames``, the downsampled data that the web page plots.
+
+        For a finished run, omit the rounds after the one that produced the outcome.
         """
         if self.result is not None and self.outcome is not None:
             family = self.scene.loaded.family
@@ -221,7 +223,9 @@ class Follower:
         return self.result is not None and nothing
 
     def _load_end(self, frames: Frames, result: Result) -> None:
-        """Add the agents' final values as the only display frame, for a run that recorded no measurements."""
+        """Give the web page the agents' final values as its only data point. This is for runs that recorded
+        no measurements.
+        """
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
         times = np.array([(scenes.began(self.scene.meta) or 0.0) + result.seconds])
         for agent, row in _final_values(result).items():
@@ -282,7 +286,9 @@ class Follower:
             if source.run != self._run:
                 raise topics.BadTopic(topic)
             if number is None or not payload:
-                return  # an agent that is not displayed, or a cleared retained status
+                # Ignore agents that the page does not show, and empty messages, which only clear a retained
+                # MQTT status.
+                return
             if source.channel == topics.TELEMETRY:
                 batch = decode_batch(payload, source.src)
                 if self.states[number] == _STATES[status.JOIN]:
@@ -324,7 +330,9 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-            if quantity.each == "stage" and own:  # the page shows one stage at a time; use the last
+            # In a multi-stage game the page shows one stage at a time, so use the last stage as the final
+            # value.
+            if quantity.each == "stage" and own:
                 columns.setdefault(agent, {})[quantity.name] = own[-1]
                 continue
             several = [f"{quantity.name}.{k}" for k in range(len(own))]

@@ -1,4 +1,5 @@
-"""Measurements downsampled for display. Each frame covers a fixed number of consecutive rounds.
+"""Downsample a run's measurements for the web page. Each data point, called a frame, covers a fixed number of
+consecutive rounds.
 
 A run has at most ``CAPACITY`` frames; when they are full, adjacent pairs are merged. A frame holds each
 agent's last measurement in its rounds. For errors and residuals it holds the maximum, so no peak is lost.
@@ -21,12 +22,14 @@ if TYPE_CHECKING:
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]
 
-# The maximum number of display frames per run. It must be even, and is roughly a chart's width in pixels.
+# The maximum number of points in time (frames) that the web page plots for a run. It must be even, and is
+# roughly a chart's width in pixels.
 CAPACITY = 720
-# The maximum number of measured values sent to a browser (24 MB of float32). To stay within this limit, runs
-# with many agents get fewer frames.
+# The maximum number of measured values sent to a browser (24 MB of float32). Runs with many agents are
+# downsampled more coarsely to stay within this limit.
 NUMBERS = 6_000_000
-# The maximum number of measurements that the page can plot. Those named in _FIRST are listed first.
+# The maximum number of different measurements, such as price or tax, that the web page can plot. Those in
+# _FIRST are listed first.
 MOST_SERIES = 12
 ERROR, RESIDUAL, THRESHOLD = "error", "residual", "threshold"
 LARGEST = (ERROR, RESIDUAL, "gap_part")
@@ -104,7 +107,7 @@ class Frames:
     # -- input -----------------------------------------------------------------------------------------
 
     def load(self, record: Record) -> None:
-        """Add a run's recorded measurements to the frames. They may cover only part of the run."""
+        """Downsample and store a run's recorded measurements, which may cover only part of the run."""
         if not len(record):
             return
         order = np.lexsort((record.round, record.agent, record.epoch))
@@ -149,7 +152,7 @@ class Frames:
         self._put(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
 
     def finish(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
-        """Write the agents' final values into the last display frame. Agents without recorded measurements
+        """Make the web page's curves end at the agents' final values. Agents without recorded measurements
         are skipped.
 
         A record ends before the last round, and a result may be an average or an earlier iterate.
@@ -191,8 +194,10 @@ class Frames:
     def _put(
         self, agent: int, rounds: Integers, times: Vector, columns: Mapping[str, tuple[Integers, Vector]]
     ) -> None:
-        """Store one agent's measurements in the frames. ``columns`` maps each measurement's name to its own
-        ascending rounds and its values.
+        """Downsample and store one agent's measurements.
+
+        ``columns`` maps each measurement's name to the rounds in which it was recorded, in ascending order,
+        and its values.
         """
         at = rounds // self.stride
         new = rounds > self._round[at, agent]
@@ -208,7 +213,9 @@ class Frames:
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
             if facts is not None and np.array_equal(own, facts):
-                continue  # Skip constants, which are recorded only together with the number of agents.
+                # Do not plot constants. A measurement counts as a constant if it was recorded in exactly the
+                # same rounds as the number of agents.
+                continue
             if _UNSHOWN.match(name) or not self._known(name):
                 continue
             place = own // self.stride
@@ -218,7 +225,8 @@ class Frames:
                 column = series[:, agent]
                 np.fmax.at(column, place, values[fresh].astype(np.float32))
             else:
-                # If several rounds fall into one frame, this assignment keeps the last round's value.
+                # Downsampling may map several rounds to one data point. This assignment keeps the last
+                # round's value.
                 series[place, agent] = values[fresh]
         at, rounds = at[new], rounds[new]
         self._round[at, agent] = rounds
@@ -256,7 +264,7 @@ class Frames:
         return True
 
     def _halve(self) -> None:
-        """Merge adjacent pairs of frames, doubling the rounds per frame."""
+        """Halve the time resolution of the stored measurements by merging adjacent data points (frames)."""
         half = self.capacity // 2
 
         def joined(array: NDArray[Any], *, largest: bool = False) -> NDArray[Any]:
@@ -279,13 +287,15 @@ class Frames:
     # -- output ----------------------------------------------------------------------------------------
 
     def changes(self) -> tuple[int, int] | None:
-        """Return the range [begin, end) of frames changed since the last call, or None."""
+        """Return the range [begin, end) of downsampled data points (frames) that changed since the last call,
+        or None if none changed.
+        """
         changed, self._dirty = self._dirty, None
         return changed
 
     def pack(self, begin: int, end: int) -> bytes:
-        """Encode a range of display frames for the browser, as little-endian float32 with the shape (1 +
-        series, frames, agents).
+        """Encode a range of downsampled data points (frames) for the browser. The format is little-endian
+        float32 with the shape (1 + series, frames, agents).
 
         The times come first, in seconds since ``began``, followed by the series in the order of ``names``.
         """

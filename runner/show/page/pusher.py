@@ -65,7 +65,9 @@ class Pusher:
         """Yield the events for one browser until it disconnects."""
         queue: asyncio.Queue[str | None] = asyncio.Queue(BEHIND)
         if not self._queues:
-            self.follower.frames.changes()  # discard old changes; the browser fetches all data after "hello"
+            # Discard pending changes. The browser fetches all data anyway when it receives the first event,
+            # "hello".
+            self.follower.frames.changes()
         self._queues.add(queue)
         try:
             yield _event("hello", {})

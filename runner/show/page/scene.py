@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
 # In a run with more agents than this, only the recorded agents are drawn.
 MOST_AGENTS = 2000
-# With more agents than this, the page omits the distance from the optimum while the run is live, because
-# computing the optimum can mean solving a convex program.
+# The page shows a live run's distance from the optimum only up to this many agents, because computing the
+# optimum may require solving a convex program.
 AIM_AGENTS = 2000
 
 
@@ -104,7 +104,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     ]
     wanted = _wanted(loaded)
     aim = _aim(wanted)
-    # Use a generic label if the values that the run should converge to are not known in advance.
+    # Name what the run converges to. Call it just "the outcome" if it cannot be computed in advance.
     target = wanted.target if wanted is not None else "the outcome"
     rules, spec = loaded.contract(), loaded.spec
     legend = loaded.environment.legend(loaded.game())
@@ -240,14 +240,15 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     """Convert the contents of ``result.json`` to a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
-    # If the mechanism's code was not loaded, the page relies on the checks and quantities saved with the run.
-    # These are written only when the run ends, so reload the run now.
+    # Without the mechanism's code, the page cannot compute the run's checks and quantities, and must read
+    # saved ones. The run saves them only when it ends, so load its directory again now.
     loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 
 
 def aim_of(result: Result | None) -> ConvergenceTarget | None:
-    """Return the values that the agents should have converged to, as stored in a run's result, or None. They
-    are computed separately for each connected component at the end of the run.
+    """Return the values that the agents should have converged to, or None if the result has none.
+
+    They are computed separately for each connected component at the end of the run.
     """
     return _aim(next((q for q in result.quantities if q.of == "agent"), None)) if result is not None else None

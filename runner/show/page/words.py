@@ -65,9 +65,7 @@ def _efficiency(result: Result) -> Iterator[str]:
 
 
 def _welfare_gap(result: Result) -> Iterator[str]:
-    """Yield a summary line about the welfare if the run passed its checks although its welfare differs from
-    the optimum by more than 0.1 %. Otherwise yield nothing.
-    """
+    """Yield a summary line if a run passed its checks but missed the optimal welfare by more than 0.1 %."""
     welfare, optimum = (result.numbers.get(key) for key in ("welfare", "optimal_welfare"))
     if result.passed and welfare and optimum and not math.isclose(welfare, optimum, rel_tol=1e-3):
         yield from (
