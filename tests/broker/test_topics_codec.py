@@ -237,8 +237,10 @@ def nested(opening: bytes, depth: int) -> bytes:
 
 @pytest.mark.parametrize("opening", [b"\x91", b"\x81\xa1a"], ids=["arrays", "maps"])
 def test_values_nested_too_deeply_are_malformed_wherever_they_stand(opening):
-    """Test that too deeply nested values are rejected in every part of a message. The depths cover Python's
-    recursion limit (300 to 1,000 levels) and MessagePack's (1,024).
+    """Test that the decoder rejects excessive nesting in every part of a message.
+
+    The depths include those at which Python's recursion fails (300 to 1,000 levels) and MessagePack's limit
+    (1,024).
     """
     for depth in (codec.NEST_LIMIT + 1, 200, 400, 800, 1000, 1020, 1500, 100_000):
         value = nested(opening, depth)

@@ -17,7 +17,9 @@ __all__ = ["Client", "_adoption", "_no_process_outlives_its_test", "spy"]
 
 @pytest.fixture(autouse=True)
 def _in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Interpret each fault's ``at`` as a round number instead of a time."""
+    """Schedule faults by round: a fault with ``at = 20`` occurs once round 20 is reached, not after 20
+    seconds.
+    """
     strike_in_rounds(monkeypatch)
 
 

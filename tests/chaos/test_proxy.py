@@ -232,7 +232,8 @@ async def test_whoever_sends_to_a_reader_that_does_not_read_has_to_wait():
         writer.write(acknowledgements)
         assert await asyncio.wait_for(reader.readexactly(2), WAIT) == pong
         writer.write(acknowledgements * 400)
-        # 26 MB exceeds the socket buffers. The excess must wait at the sender, not in the proxy.
+        # The proxy must apply backpressure. The 26 MB just written exceed the socket buffers, so the sender
+        # must block while the proxy's own buffers stay small.
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(writer.drain(), 0.3)
         assert sum(end._transport.get_write_buffer_size() for end in proxy._ends) < 1 << 20

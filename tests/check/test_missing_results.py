@@ -33,8 +33,10 @@ def test_an_isolated_agent_fails_both_run_and_check(tmp_path, departures, strand
 
 
 def test_a_result_that_other_participants_discarded_counts_as_missing():
-    """Test that an outdated result counts as missing. On the path graph a-b-c-d, agent b left without a final
-    report. Agents c and d restarted the computation, but agent a kept the result computed for all four.
+    """Test that an agent's result counts as missing if other agents have since restarted the computation.
+
+    On the path graph a-b-c-d, agent b leaves without a final report. Agents c and d restart, but agent a
+    keeps the result computed for all four.
     """
     path = 'topology={nodes=["a","b","c","d"], edges=[["a","b"],["b","c"],["c","d"]]}'
 

@@ -1,5 +1,5 @@
-"""Test the convex program with which ``vicinal check`` independently computes the optimal allocation, and the
-bounds on an allocation's distance from that optimum.
+"""Test how ``vicinal check`` verifies that an allocation is optimal. It solves a convex program
+independently, and bounds the allocation's distance from the solution.
 """
 
 from __future__ import annotations

@@ -9,8 +9,9 @@ from vicinal.runner.commands.check.judging import judge
 
 
 def run_and_lose_reports(out, scenario, lost, **altered):
-    """Run a scenario, delete the final reports of the agents in ``lost``, and return the results of checking
-    the run. ``altered`` overwrites result fields in the first report that remains in the file.
+    """Run a scenario, delete some agents' final reports, and return the findings of ``vicinal check``.
+
+    ``lost`` names those agents. Keyword arguments overwrite result fields in the first remaining report.
     """
     vicinal.run(scenario, overrides=["recovery.on_down=continue"], lockstep=True, plot=False, out=out)
     path = out / "accounts.jsonl"

@@ -55,8 +55,8 @@ def mosquitto() -> None:
 
 @pytest.fixture(scope="package")
 def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
-    """Run the tree-7 demo project as local processes, and yield the deployment once the recorder has
-    evaluated the run and exited. The broker and the agents are still running.
+    """Yield a deployment of the tree-7 demo whose run has finished. Its services are local processes. The
+    recorder has evaluated the run and exited, while the broker and the agents are still running.
 
     Unlike the demo, this project has a guest password and a web page.
     """

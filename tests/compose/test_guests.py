@@ -145,8 +145,10 @@ def test_faults_of_messages_cannot_be_made_inside_tls(emptied, vicinal_run):
 
 @contextlib.contextmanager
 def broker_of(project, **changed):
-    """Start a Compose project's broker, and yield the command-line options that connect to it. Each keyword
-    argument replaces the contents of the project's PEM file of that name.
+    """Start a Compose project's broker, and yield the command-line options that connect to it.
+
+    Keyword arguments replace certificates or keys first: ``some_name=content`` overwrites
+    secrets/some-name.pem.
     """
     for name, content in changed.items():
         file = project.out / "secrets" / f"{name.replace('_', '-')}.pem"

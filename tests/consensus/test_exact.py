@@ -1,4 +1,6 @@
-"""Tests that convergecast and set flooding are exact, bit-identical and finish in the same round."""
+"""Test exact aggregation, both along a spanning tree and by flooding all values. All agents must get
+bit-identical results and finish in the same round.
+"""
 
 from __future__ import annotations
 

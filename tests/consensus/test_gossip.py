@@ -13,8 +13,8 @@ from vicinal.interface.errors import ScenarioError
 RING = nx.cycle_graph(5)
 DIRECTED = nx.DiGraph([(0, 1), (1, 2), (2, 3), (3, 4), (4, 0), (0, 2)])
 SEQUENCE = [[[0, 1], [2, 3]], [], [[1, 2], [3, 4], [4, 0]]]
-# Each of the five agents has a 2 x 2 input. Its entries differ in scale and offset, and one is equal at all
-# agents.
+# The five agents each hold a 2 x 2 array to average. Its entries cover four hard cases: tiny values, huge
+# values, a large common offset, and the same value at all agents.
 VALUES = np.random.default_rng(0).random((5, 2, 2)) * [[1e-9, 1e6], [1.0, 0.0]] + [[0.0, 0.0], [1e6, 3.0]]
 WEIGHTS = [2e-9, 0.0, 1e-9, 7e-9, 1e-9]
 ASYNCHRONOUS = {"synchrony.mode": "free", "synchrony.tick": 0.01}

@@ -61,8 +61,8 @@ class Sandbox:
         (folder / "topologies").symlink_to(ROOT / "topologies")
 
     def work_through(self, block: Block) -> None:
-        """Execute or validate a Markdown code block, depending on its language and on any HTML comment before
-        it, such as ``<!-- unrun: ... -->``.
+        """Test one code block of the documentation, by running it or by only validating it. The choice
+        depends on the block's language and on any marker before it, such as ``<!-- unrun: ... -->``.
 
         Raises:
             AssertionError: on any failure, with the block's page and line.

@@ -136,7 +136,8 @@ def test_runs_are_called_so_that_they_differ(runs: dict[str, Path], tmp_path: Pa
     assert [run.label for run in open_runs([one, two])] == ["run", str(two)]
     own = tmp_path / json.loads((one / "meta.json").read_text())["run"]
     shutil.copytree(one, own)
-    assert [run.label for run in open_runs([own])] == ["star-9"]  # the directory name was generated
+    # A run whose directory has an automatically generated name is labelled with its scenario's name.
+    assert [run.label for run in open_runs([own])] == ["star-9"]
     assert [run.label for run in open_runs([own, one])] == [own.name, "run"]
 
 
@@ -148,7 +149,8 @@ def test_of_a_run_that_was_cut_off_there_is_what_was_recorded(
     (run / "result.json").unlink()
     (cut,) = open_runs([run])
     assert cut.play == whole.play
-    ended = whole.quantities[0].values  # the result is one step newer than the last recorded row
+    # Compare approximately, because the final result is one step newer than the last recorded measurement.
+    ended = whole.quantities[0].values
     assert {i: x for i, (x,) in cut.quantities[0].values.items()} == pytest.approx(
         {i: x for i, (x,) in ended.items()}, abs=whole.result.tolerance
     )

@@ -26,8 +26,8 @@ def return_nan(config):
 
 
 class PostedPrice(DirectMechanism[float]):
-    """A mechanism that sells a costless good at a fixed price. It is inefficient if the price deters an
-    agent.
+    """A mechanism that sells a good at a fixed price. The good costs nothing to produce, so welfare is lost
+    if the price stops an agent from buying.
     """
 
     price: float = 0.0

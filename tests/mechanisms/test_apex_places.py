@@ -108,8 +108,9 @@ def test_no_false_report_beats_the_certificate(sides):
 
 
 def test_two_pairs_that_want_the_same_partner_take_turns():
-    """Test that every agent gets its favourite partner half of the time, when both hospitals prefer the same
-    doctor and both doctors prefer the same hospital.
+    """Test that agents who compete for the same partner each get that partner half of the time.
+
+    Two hospitals prefer the same doctor, and both doctors prefer the same hospital.
     """
     sides = [["a00", "a01"], ["a02", "a03"]]
     scores = [[0.0, 1.0], [0.0, 1.0], [1.0, 0.0], [1.0, 0.0]]

@@ -116,8 +116,9 @@ def test_every_wave_sets_out_in_a_step_of_its_own_and_in_time(rounds, lag, depth
 
 
 def test_a_crowd_decides_in_every_round_of_messages():
-    """Test that pipelining fits 1,000 voting rounds into fewer than 1,500 message rounds. With 1,000 voters
-    on a binary tree, summing the votes once takes 18 message rounds.
+    """Test that successive votes overlap, so that 1,000 votes take fewer than 1,500 communication rounds.
+
+    Without overlap, each vote among 1,000 voters on a binary tree would take 18 rounds.
     """
     terms, _ = terms_of({**RULES, "rounds": 1000, "lag": None}, 1000)
     assert Schedule(terms.rounds, terms.lag, 9, terms.patient).steps < 1500
@@ -169,8 +170,8 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
 
 
 def test_the_compromise_wins():
-    """Test that the second alternative wins when voters are evenly split between the first and the third, but
-    all rate the second almost as highly as their favourite.
+    """Test that a compromise wins the vote. The voters are evenly split between two favourites, but all rate
+    the compromise almost as highly.
     """
     scores = [[1.0, 0.8, 0.0]] * 2 + [[0.0, 0.8, 1.0]] * 2
     results = vote(parts_of(nx.cycle_graph(4), scores, beta=1.0, rounds=400))
@@ -233,8 +234,9 @@ def two_faced(part, steps, trusting):
 
 
 def test_whoever_tells_neighbours_different_things_is_named_though_it_accuses_another():
-    """Test that all agents identify a cheater that blames its victim. On a ring of five, a01 sends different
-    vote totals to a02 and a00, and then accuses a02 of altering them.
+    """Test that all agents identify a cheater even if it accuses an honest agent.
+
+    On a ring of five, a01 sends different vote totals to a02 and a00. It then accuses a02 of altering them.
     """
     parts = parts_of(nx.cycle_graph(5), SCORES)
     lives = {i: voting(p) if i != "a01" else two_faced(p, range(60, 80), "a02") for i, p in parts.items()}

@@ -54,8 +54,8 @@ def test_diagonal_at_one_half_is_that_of_the_measured_table():
     assert found.residual <= 1e-6
     assert not high.any()
     assert np.diag(low).round(4).tolist() == [0.8, 0.7407, 0.8333, 0.9524, *[1.0] * 7]
-    # A low-cost agent may imitate a high-cost one by not contributing. The set of beliefs at which it does so
-    # grows with the discount factor.
+    # An agent with a low cost may refuse to contribute, so that the other believes its cost is high. More
+    # patient agents (with a larger discount factor) do so for a wider range of beliefs.
     assert (low[4:10, :4] == 0.0).all()
     assert (low[4:10, 4:] == 1.0).all()
 
@@ -71,8 +71,8 @@ def test_patient_agents_have_an_equilibrium_at_every_belief():
     # The agent that is believed more likely to have a high cost does not contribute.
     assert not low[below].any()
     assert (cheap.min(), cheap.max()) == pytest.approx((0.8, 1.0), abs=1e-6)
-    # These payoffs are exact for every discount factor. Keys are the grid indices of the two beliefs, and
-    # values are the payoffs of the low-cost and the high-cost type.
+    # At the four corners of the belief grid, the payoffs are known exactly and do not depend on the discount
+    # factor. Each corner maps to (payoff of a low-cost agent, payoff of a high-cost agent).
     exact = {(10, 10): (0.8, 0.0), (10, 0): (1.0, 1.0), (0, 10): (0.8, 0.0), (0, 0): (0.8, 0.8)}
     for at, (mine, theirs) in exact.items():
         assert (cheap[at], expensive[at]) == pytest.approx((mine, theirs), abs=1e-6)
@@ -142,7 +142,8 @@ def test_nobody_gains_by_any_strategy_where_an_equilibrium_was_found(seed):
     game, first = book.game, everything.stages[0][0]
     for kind in (0, 1):
         best = -np.inf
-        # A plan is a first action, and a second action for each of the four outcomes of the first stage.
+        # Enumerate the pure strategies of the two-stage game. Each has five binary choices: the first action,
+        # and a reaction to each of the four outcomes of the first stage.
         for plan in itertools.product((0, 1), repeat=5):
             worth = 0.0
             for theirs, action in itertools.product((0, 1), repeat=2):

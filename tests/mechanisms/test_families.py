@@ -29,7 +29,7 @@ def small(name, plain):
         chosen.append("topology.agents=7")
         if "counts" in plain["environment"]:  # the numbers of agents of each type must add up to 7
             chosen.append("environment.counts=[5,2]")
-        # Lower the fairness weight eps to a value that can be implemented truthfully with few agents.
+        # Lower the fairness weight eps, so that taxes can still make so few agents report truthfully.
         if "eps" in plain.get("mechanism", {}):
             chosen.append("mechanism.eps=1.0")
     if "rounds" in plain.get("mechanism", {}):

@@ -36,8 +36,8 @@ def test_a_mistake_in_an_inner_table_is_told_by_what_that_table_expects(source, 
 
 
 def deviate(tmp_path, *more):
-    """Return agent a4's gain from falsely claiming to need the link "core": first while the other agents keep
-    their messages fixed, and then when they adapt.
+    """Measure what agent a4 gains by falsely claiming to need the link "core". Return two gains: one with the
+    other agents' messages fixed, and one after those agents have adapted.
     """
     out = tmp_path / "out"
     args = [

@@ -74,8 +74,8 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     used = np.array([fair.allocation[i] for i in needs]) * matrix / supplies
     shares, full = used.max(axis=1), np.isclose(used.sum(axis=0), 1.0, rtol=1e-12)
     largest = np.where(matrix > 0, shares[:, None], 0.0).max(axis=0)
-    # Check max-min fairness: every agent must have a bottleneck, that is, a full link among whose users it
-    # has the largest dominant share.
+    # Check max-min fairness. An agent's dominant share is the largest fraction that it uses of any link.
+    # Every agent must use a full link on which no other user has a larger dominant share.
     assert ((matrix > 0) & full & (shares[:, None] >= largest - 1e-12)).any(axis=1).all()
     assert fair.passed
 

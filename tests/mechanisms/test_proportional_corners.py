@@ -33,8 +33,10 @@ def seller(slope, capacity=1.0, form="quadratic"):
 
 
 def trade(out, players, name=HUB, **mechanism):
-    """Run a market among ``players``, named p00, p01 and so on, and return the result. For a network market,
-    the edges that the sellers name form a path; by default there is a single edge.
+    """Run a market among ``players``, named p00, p01 and so on, and return the result.
+
+    In a network market, each seller supplies one edge, and these edges form a path. By default all sellers
+    supply the same edge.
     """
     players = {f"p{k:02d}": player for k, player in enumerate(players)}
     topology, environment = {"links": "hub"}, {"kind": "two-sided-market", "players": players}

@@ -23,8 +23,8 @@ Profile = dict[str, "Message"]
 
 @dataclass
 class Message:
-    """One agent's message: its demand y and its relayed copy q of each agent's demand. Each holds one number
-    per good.
+    """One agent's message. ``y`` is its own demand, and ``q[r]`` is the demand that it relays for agent r. A
+    demand has one number per good.
     """
 
     y: list[Any]

@@ -33,8 +33,8 @@ def test_a_neighbour_that_asks_is_answered_at_once_and_again_after_a_pause_only(
     wire = Wire()
     wire.start()
     wire.again("a", 0, asks=True)
-    # The agent got a retransmission without the original message, so it assumes a lossy link and sends
-    # several copies of its reply.
+    # Expect several copies of the reply. The agent assumes that the link is lossy, because it received a
+    # retransmission but never the original message.
     answer = [("a", [0], False)] * AT_ONCE
     assert wire.copies() == answer
     wire.again("a", 0, asks=True)

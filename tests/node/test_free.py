@@ -211,7 +211,8 @@ def test_it_leaves_neighbours_that_are_silent_and_answers_when_one_speaks_again(
     assert 10.0 < wire.now < 11.0
     del wire.out[:]
     wire.message("a", 1)
-    wire.message("a", 1)  # a duplicate may itself be a reply, so it is not answered
+    # The agent must not answer this duplicate message, because a duplicate may itself be a reply.
+    wire.message("a", 1)
     assert [(t, codec.decode(p).body) for t, p, _ in wire.out] == [("test/b/to/a", "b1")]
 
 
@@ -245,7 +246,8 @@ def test_what_was_heard_is_logged_before_it_is_answered_and_a_new_life_goes_on_f
                 wire.message(src, counts[src], f"{k}")
                 counts[src] += 1
         wire.tick()
-        # An agent restored from the saved state has the same messages and history, and a newer incarnation.
+        # Restore a second agent from the saved state. It must have sent and received the same messages as the
+        # original, but have a higher restart count (incarnation).
         twin = Wire()
         twin.start_again(store=store, snapshot_every=every)
         store.begin(0)
@@ -263,8 +265,8 @@ def test_the_log_holds_a_message_once():
     wire.start()
     wire.message("a", 0, "once")
     wire.tick(5)
-    # Each log entry starts with the list of excluded neighbours. Only the first also holds the received
-    # message.
+    # The crash-recovery log must store the received message only once. The entries for the four later steps
+    # hold just the list of excluded neighbours, with which every entry starts.
     assert [len(entry) for entry in store.saved.log] == [2, 1, 1, 1, 1]
 
 

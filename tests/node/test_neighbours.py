@@ -44,8 +44,8 @@ def network(edges=RING, contract=SET, seed=0, faults=None, make=long, **how):
 
 
 def survivors(net):
-    """Return each agent's configuration with only the neighbours that it still has at the end of the run.
-    Assert that each of these neighbours has also kept the agent.
+    """Return each agent's configuration without the neighbours that it lost during the run. Also assert that
+    the remaining neighbour relation is symmetric.
     """
     left = {}
     for name, agent in net.agents.items():

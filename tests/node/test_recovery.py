@@ -61,8 +61,8 @@ def stopping(part, resume=None):
 
 
 def nested(part, resume=None):
-    """Run ``mix`` twice through ``yield from``. Its snapshots lack this outer generator's state, so crash
-    recovery must ignore them.
+    """Run two sub-protocols in sequence, to test that crash recovery ignores their snapshots. Such a snapshot
+    is incomplete, because it lacks the state of this outer generator.
     """
     x = yield from mix(part)
     y = yield from mix(part)

@@ -101,7 +101,8 @@ def test_ticks_that_are_too_dear_do_not_keep_the_loop_from_reading(loop):
         await asyncio.wait({reading})
 
     loop.run_until_complete(both())
-    # Ticking may block the event loop for one time slice, plus an overrun of two ticks of 1 ms each.
+    # The agents' periodic steps must not starve other tasks. They may hold the event loop for SLICE seconds,
+    # plus at most two more steps of 1 ms each.
     assert max(gaps) < SLICE + 2.5 * 0.001
     assert sum(gap > SLICE for gap in gaps) > 0.5 / SLICE / 2
     assert max(len(agent.late) for agent in agents) - min(len(agent.late) for agent in agents) <= 2

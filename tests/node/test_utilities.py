@@ -117,8 +117,8 @@ def test_separable_is_said_of_those_only_whose_goods_do_not_meet(utility, data):
             y = data.draw(vectors(utility.goods, -20, 20))
             y[k] = x[k]
             assert utility.gradient(x)[k] == utility.gradient(y)[k]
-    # A quadratic form that is not marked as separable must really couple its goods. Other utilities are
-    # exempt, because a user's class may be separable without declaring it.
+    # If a quadratic utility claims to be non-separable, its Hessian must have off-diagonal entries. Skip
+    # other utilities, because a user's class may be separable without declaring it.
     elif isinstance(utility, QuadraticForm):
         assert np.any(utility.hessian != np.diag(np.diag(utility.hessian)))
 
@@ -137,8 +137,8 @@ def test_demand_solves_its_equation_as_exactly_as_is_promised(utility, data):
     assert x.shape == (k,)
     residual = np.abs(utility.gradient(x) - ridge * x - price)
     highest = float(utility.curvature[1].max()) + float(np.max(ridge))
-    # The rounding error grows with the terms of the first-order condition. They include the utility's
-    # parameters sigma (at most 50) and centre (at most 30).
+    # The demand must satisfy its first-order condition up to rounding, so estimate the size of that
+    # equation's terms. The constants 50 and 30 bound the utility's parameters sigma and centre.
     size = np.abs(price) + 50 + highest * (np.abs(x).sum() + 30)
     assert (residual <= np.maximum(1e-12 * (1 + np.abs(price)), 8 * EPS * size)).all()
     assert x.tobytes() == utility.demand(price, ridge).tobytes()

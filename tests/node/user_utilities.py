@@ -79,7 +79,9 @@ class WrongHessian(Coupled):
 
 
 class Broken:
-    """A utility that declares curvatures in [0.5, 2] but has the curvature ``beyond`` for x > edge."""
+    """A utility that violates its declared curvature bounds, [0.5, 2]. For amounts above the parameter
+    ``edge``, its curvature jumps to the parameter ``beyond``.
+    """
 
     curvature = (0.5, 2.0)
 

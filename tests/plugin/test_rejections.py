@@ -30,8 +30,8 @@ def is_bid(body, sender):
 
 
 def bid(config, resume=None):
-    """Send a valid bid in each round. In round 2, replace parts of the message with those in the agent's
-    private input, so that a test can make it invalid.
+    """Run a bidding protocol in which a test can corrupt one message. In round 2, the fields in the agent's
+    private input overwrite those of its valid bid.
     """
     for k in range(4):
         message = {"body": (1.0,), **(config.private if k == 2 else {})}

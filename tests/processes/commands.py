@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 FEW_SECONDS = 6.0
 NO_PLOT = "--set=record.plot=false"  # plotting takes as long as a small run
-# These options make a run take hours. They select the conservative parameters of the convergence proof, for
-# utilities with curvatures between 1/1000 and 1000.
+# These options make a run take hours. They select mechanism parameters that provably converge for all utility
+# curvatures from 1/1000 to 1000, and such parameters converge very slowly.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
     "--set=environment.eta=1000.0",

@@ -23,8 +23,10 @@ GATE = "VICINAL_TESTS_GATE"
 
 
 def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Run the normal protocol, but block the agent in the round that the test has written to the ``GATE``
-    file. The agent rejects all messages of that round and so keeps waiting.
+    """Run the agent's normal protocol, but pause it at a round that the test chooses.
+
+    The test writes the round number to a file, whose path is in the environment variable named by ``GATE``.
+    The agent rejects all messages of that round and so keeps waiting.
     """
     # The stall is deliberate, so the blocked agent's own process must not report it.
     _rejections.SECONDS = math.inf

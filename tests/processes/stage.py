@@ -11,15 +11,15 @@ from vicinal.runner.launch.progress_heard import LaunchState
 if TYPE_CHECKING:
     import pytest
 
-# Delay each message in a proxy inside the test process. A round then takes at least 10 ms, and the run cannot
-# advance while the test process is stalled.
+# This setting keeps a run from outpacing the test, by delaying each message by at least 10 ms. The proxy that
+# adds the delay runs in the test process, so the run also waits whenever that process stalls.
 SLOWLY = "faults.delay=[0.01,0.02]"
 LOOK_EVERY = 0.01  # seconds
 
 
 def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Patch the fault injector to read each fault's ``at`` as a round number instead of a time. The fault
-    occurs once any agent has reached that round, in any epoch (restart of the protocol).
+    """Make faults occur at given rounds instead of at given times. A fault with ``at = 20`` occurs once any
+    agent has reached round 20, even if the computation has restarted since.
 
     Progress is reported five times per second, so with ``SLOWLY`` a fault may be up to twenty rounds late.
     The run must be long enough for that.

@@ -27,7 +27,7 @@ from vicinal.topologies import load_scenario
 EVERYBODY = {"fork_server": 1, "host": 9, "guard": 1, "broker": 1, "recorder": 1}
 
 
-# Before aborting a run, tests wait until its saved telemetry has over ROWS rows and covers all AGENTS.
+# Tests abort a run only after it has saved more than ROWS measurements, including some from every agent.
 ROWS, AGENTS = 100, load_scenario("star-9").agents
 
 
@@ -122,8 +122,8 @@ def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command.press_ctrl_c()
     finished = command.wait(command.few_seconds)
     assert finished.code == 130
-    # The fork server and the agent processes are started before the run itself. Ctrl-C at that early stage
-    # prints only "interrupted".
+    # Ctrl-C may arrive before the run itself has begun, because the fork server and the agent processes start
+    # first. In that case the command prints only "interrupted".
     before = ["vicinal: interrupted"] if role in ("fork-server", "host") else []
     assert message(finished) in ["vicinal: ended by SIGINT; every process has been stopped", *before]
     assert not table.family()
@@ -272,8 +272,8 @@ async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
 
 
 def test_agent_that_is_told_to_end_while_it_connects_ends():
-    # Test with uvloop, where a shutdown could hang: it never calls connection_lost for a connection that is
-    # cancelled while being opened.
+    # Use uvloop, because it could make the shutdown hang. If a connection attempt is cancelled, uvloop never
+    # calls ``connection_lost``.
     uvloop = pytest.importorskip("uvloop")
 
     async def connect_and_cancel():

@@ -27,8 +27,10 @@ class Secret:
         self.sigma = rng.uniform(10.0, 20.0)
 
     def patterns(self):
-        """Yield the byte patterns that would reveal this agent's parameters: theta and sigma in binary and
-        decimal form, and two values derived from theta in binary form.
+        """Yield the byte strings to search for when checking whether this agent's utility has leaked.
+
+        They encode theta and sigma in binary and decimal form, and the curvature and its inverse in binary
+        form.
         """
         numbers = (self.theta, self.sigma, -2 * self.theta, 1 / (-2 * self.theta))
         # Search for both byte orders. Floats are little-endian in memory and arrays, and big-endian in
@@ -149,7 +151,8 @@ async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenari
 
 
 async def test_no_two_agents_share_a_socket(spy, scenario):
-    # The fork server must not keep a control socket either, since private inputs are sent over them.
+    # Private inputs reach each agent process over a socket. No other agent process may hold that socket, and
+    # neither may the fork server that created the processes.
     async with Live(scenario) as run:
         await run.until_playing(5)
         roles = table.by_role()

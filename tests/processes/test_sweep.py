@@ -32,8 +32,8 @@ class Deadly:
     def state(self): return ()
     def restore(self, state): pass
 """
-# This is the source of a learning dynamic that behaves like ``cournot``, but blocks until the file "closed"
-# is deleted or the sweep is stopped.
+# Source code of a learning rule that lets a test pause runs. It blocks until the file named "closed" is
+# deleted or the sweep is stopped. Otherwise it plays plain best responses, like ``cournot``.
 WAITING = """
 import os, pathlib, time
 from vicinal.runner.commands.sweep import pool
@@ -54,8 +54,9 @@ class Waiting:
 
 @pytest.fixture
 def ring(tmp_path):
-    """Write a ring scenario and return its path. Next to it, write two custom learning dynamics and the file
-    "closed", which makes the ``Waiting`` dynamic block.
+    """Write a ring scenario and two custom learning rules, and return the scenario's path.
+
+    Also create a file named "closed". Runs with the rule ``Waiting`` block while that file exists.
     """
     (tmp_path / "deadly.py").write_text(DEADLY)
     (tmp_path / "waiting_at_a_gate.py").write_text(WAITING)
@@ -67,7 +68,9 @@ def ring(tmp_path):
 
 @pytest.fixture
 def sweep(ring, tmp_path):
-    """Return the command line of a sweep whose ``cournot`` runs finish and whose ``Waiting`` runs block."""
+    """Return the command line of a sweep that gets stuck halfway. Its runs with the learning rule ``cournot``
+    finish, and those with the rule ``Waiting`` block.
+    """
     grid = ("--grid", "learning.dynamics=cournot,waiting_at_a_gate:Waiting", "--seeds", f"0-{SEEDS[-1]}")
     return "sweep", ring, *grid, "--set", "record.plot=false", "--jobs", "2", "--out", tmp_path / "out"
 

@@ -35,8 +35,8 @@ def test_what_was_played_is_drawn_again_without_playing(few, tmp_path, monkeypat
     first = capsys.readouterr()
     assert "0 runs to go" in first.err
     said = json.loads(first.out)
-    # Table 1 of the thesis is for 31 agents. The seven agents here get other parameters, so the exit code is
-    # 1.
+    # Expect exit code 1, which reports a difference from the thesis. This test runs 7 agents, but Table 1 of
+    # the thesis lists the mechanism's parameters for 31.
     assert code == 1
     assert {line["verdict"] for line in said["lines"] if line["where"] == "Table 1"} == {"differs", "open"}
     picture = (out / "figure-15.png").read_bytes()

@@ -1,4 +1,6 @@
-"""Test that a network mechanism's measurements are cut off after the iteration that produced the outcome."""
+"""Test the trimming of a network mechanism's measurements. Agents keep iterating briefly after they reach the
+outcome, and those extra iterations must be left out.
+"""
 
 from __future__ import annotations
 

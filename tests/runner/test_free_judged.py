@@ -23,7 +23,7 @@ def test_reports_with_different_ticks_are_judged_by_the_scenario_that_was_played
     result = judge(free, ended)
     assert result.rounds == max(ticks)
     assert result.passed
-    # Evaluate the asynchronous run against a synchronous scenario. This mismatch arises if `vicinal record`
-    # lacks a `--set` option that the agents were started with.
+    # Evaluating an asynchronous run against a synchronous scenario must fail. This happens if a user starts
+    # the agents with a `--set` option but omits it from `vicinal record`.
     with pytest.raises(RunFailed, match="ran asynchronously, but the given scenario"):
         judge(load_scenario(scenario, SMALL), ended)

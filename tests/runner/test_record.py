@@ -442,7 +442,8 @@ async def test_it_drains_before_it_obeys_the_order_to_stop(tmp_path: Path, order
     await one.event("ready")
     transport = one.transport
     assert transport is not None
-    # The broker delivers its queued messages before it acknowledges the second subscription.
+    # Before it exits, the recorder subscribes again to flush the broker's queue. Emulate a broker that
+    # delivers one last batch before it acknowledges that subscription.
     transport.on_subscribe = lambda: transport.deliver("b", last=True)
     one.stdin.feed_data(order)
     one.stdin.feed_eof()

@@ -123,7 +123,9 @@ def test_a_thousand_agents_are_recorded_at_most_spread_over_the_ids(tmp_path):
 
 
 def test_the_default_number_of_recorded_agents_is_no_part_of_a_scenarios_hash():
-    """Runs recorded before ``record.agents`` existed must keep their hash."""
+    """Test that the default of the setting ``record.agents`` does not affect a scenario's hash. Runs stored
+    before that setting existed must keep their hash.
+    """
     plain, same = load_scenario("ring-12"), load_scenario("ring-12", ["record.agents=1000"])
     assert plain.hash == same.hash
     assert plain.hash != load_scenario("ring-12", ["record.agents=5"]).hash

@@ -67,8 +67,9 @@ def test_a_driver_with_a_known_mistake_fails_on_some_seed_and_the_right_one_does
 def test_a_mistake_that_matters_in_one_round_only_fails_where_every_round_has_losses(driver, first, every):
     case = next(small_cases(first))
     names = sorted(case.instance.parts)
-    # Provoke each bug. For ForgetsPrevious, agents crash repeatedly, each time directly after saving a
-    # snapshot. For GivesUp, finished agents exit, so they cannot retransmit a lost goodbye message.
+    # Set up the faults that expose each faulty agent class. ``ForgetsPrevious`` needs repeated crashes, each
+    # right after a snapshot. ``GivesUp`` needs finished agents to exit, so that they cannot retransmit a lost
+    # goodbye message.
     crashes = [
         Crash(kind="crash", at=0.3 + every * k, agents=(names[k % len(names)],), down=0.01)
         for k in range(40 if every else 0)

@@ -51,8 +51,8 @@ def test_references_keep_their_own_promises(workload):
 
 
 def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
-    # Replace the fault-free reference run with a stub. This is safe, because that run's length affects only
-    # when faults occur, and not which kinds of fault are drawn.
+    # Generating a case normally runs it once without faults to measure its length. Skip that run to save
+    # time: the length affects only when faults occur, and not which kinds are drawn.
     monkeypatch.setattr(SimulationInstance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
     cases = [draw(seed) for seed in range(80)]
     assert {case.instance.name.split("/")[0] for case in cases} == set(TOPOLOGIES)

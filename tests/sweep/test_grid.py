@@ -74,8 +74,8 @@ def test_a_value_that_never_fits_is_a_mistake():
 
 
 def test_a_value_that_fits_some_of_the_others_is_none():
-    # Asynchronous mode rejects exponential averaging but accepts Cournot dynamics. Every value is thus valid
-    # in some combination, so the grid is accepted.
+    # A grid is accepted if each value is valid in at least one combination. Here the only invalid combination
+    # is asynchronous ("free") mode with exponential averaging.
     grid = read_grid(["synchrony.mode=free,rounds", "learning.dynamics=exponential,cournot"])
     assert check("star-9", (), grid, 4).spec.seed == 4
 

@@ -97,8 +97,10 @@ def feeder(count=30, periods=24, seed=0, room=1.3):
 
 
 def grid(rng, count, periods):
-    """Return a power grid whose generator sizes span four orders of magnitude. Its two line limits weight the
-    agents with both positive and negative coefficients.
+    """Return a power grid whose generator sizes span four orders of magnitude.
+
+    Two transmission lines have limited capacity. The flow on each is a weighted sum of the agents' power,
+    with weights of both signs.
     """
     sizes = (10 ** rng.uniform(-1, 3, count)).tolist()
     agents = {
@@ -125,8 +127,10 @@ def grid(rng, count, periods):
 
 
 def degenerate(rng, count):
-    """Return a degenerate vehicle-charging problem. Its integer data cause ties and feasible sets without an
-    interior, and its shared limit appears twice.
+    """Return a vehicle-charging problem that is degenerate, to stress the solver.
+
+    Its integer data cause ties and feasible sets without an interior. The constraint on total power is listed
+    twice.
     """
     upper = rng.integers(0, count + 3, 4).tolist()
     agents = {

@@ -80,7 +80,8 @@ def test_a_saturating_utility_does_not_send_the_planner_in_circles():
 
 
 def test_equal_agents_share_a_link_equally():
-    # Predictor-corrector steps fail on this problem, so it exercises the central-path method.
+    # This problem tests the solver's fallback. Its predictor-corrector steps fail here, so it must follow the
+    # central path instead.
     agents = [f"n{k:02d}" for k in range(34)]
     link = LinkConstraint("l", 100.0, dict.fromkeys(agents, 1.0))
     contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in agents}

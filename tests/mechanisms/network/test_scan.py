@@ -1,5 +1,7 @@
-"""Test that the vectorised payoffs equal those from the mechanisms' tax rules, and that the best-response
-search does as well as a fine grid of demands.
+"""Test the search for an agent's best response in the network mechanisms.
+
+Its vectorised payoffs must match the mechanisms' tax rules. Its result must be as good as the best demand on
+a fine grid.
 """
 
 from __future__ import annotations
