@@ -1,0 +1,163 @@
+"""The interface between a member of a standing network and the mechanism that the network repeats.
+
+The member runs the roll call and the vote, keeps the ledger and checks the capacity. Its ``Pool`` supplies
+everything that depends on the mechanism. One decision uses it as follows::
+
+    bid = pool.prepare(pool.check_input(update), Occasion(number, fallback, secret, memory, limit_of))
+    # roll call: aggregate bid.terms and the fallback shares
+    proposal = yield from bid.play(config, RollCall(members, pooled, totals))
+    # vote: aggregate proposal.terms and proposal.steps
+    verdict = bid.judge(roll, totals)
+
+Vectors have one entry for each pooled resource. They are empty if the network has no fallback shares.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping
+
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+
+Vector = tuple[float, ...]
+
+
+class InputError(ValueError):
+    """An owner's input is invalid. The message may quote the input, so it is for that owner only."""
+
+
+class NoDecision(Exception):
+    """The mechanism cannot decide this interval. The message is the reason that the owner is given."""
+
+
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """One member's numbers for a convergecast, or their totals. All members supply equally many."""
+
+    sums: Vector = ()
+    maxima: Vector = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Occasion:
+    """What a member knows about a decision before it sends any message.
+
+    Attributes:
+        number: the decision's number. It applies from ``number * interval`` in Unix time.
+        fallback: the member's fallback share.
+        secret: at least 16 random bytes that only this member knows, fresh for each decision.
+        memory: the newest ``Bid.memory`` in the member's ledger, or None.
+        limit_of: returns the limit that applied to the member in an earlier interval, given its number.
+    """
+
+    number: int
+    fallback: Vector
+    secret: bytes
+    memory: Mapping[str, Any] | None
+    limit_of: Callable[[int], Vector]
+
+
+@dataclass(frozen=True, slots=True)
+class RollCall:
+    """The result of the roll call, which is the same at all participants.
+
+    Attributes:
+        members: the number of participants.
+        pool: the sum of their fallback shares.
+        totals: the totals of their ``Bid.terms``.
+    """
+
+    members: int
+    pool: Vector
+    totals: Terms
+
+
+@dataclass(frozen=True, slots=True)
+class Proposal:
+    """One member's outcome of the mechanism, before the vote.
+
+    Attributes:
+        steps: its share in whole steps, never negative.
+        price: the price of each resource.
+        payment: what it pays if the decision is confirmed; negative if it receives money.
+        terms: its contribution to the verdict.
+        result: further results for the owner, as JSON data.
+    """
+
+    steps: tuple[int, ...] = ()
+    price: Vector = ()
+    payment: float | None = None
+    terms: Terms = Terms()
+    result: Mapping[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The evaluation of a decision, which is the same at all participants.
+
+    Attributes:
+        faults: the reasons to reject the decision; empty if it is good.
+        figures: the measurements behind the verdict, as JSON data.
+    """
+
+    faults: tuple[str, ...] = ()
+    figures: Mapping[str, Any] = field(default_factory=dict)
+
+
+class Bid(ABC):
+    """One member's part in one decision.
+
+    Attributes:
+        terms: its contribution to the roll call.
+        fingerprint: a private summary of everything that its proposal depends on. If the participants and all
+            their fingerprints are those of the last confirmed decision, they may skip ``play`` and vote on
+            the same proposals again. None means that the mechanism must run.
+        memory: JSON data to store with the decision, whatever its status, or None.
+    """
+
+    terms: Terms = Terms()
+    fingerprint: str | None = None
+    memory: Mapping[str, Any] | None = None
+
+    @abstractmethod
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        """Run the mechanism. All participants return in the same round.
+
+        It is called again if the participants change during the interval.
+
+        Args:
+            config: the driver's configuration, of which the rules and the private input are ignored.
+        Raises:
+            NoDecision: if these participants cannot decide.
+        """
+
+    @abstractmethod
+    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+        """Evaluate the decision, given the totals of all ``Proposal.terms``."""
+
+
+class Pool(ABC):
+    """A mechanism as one member uses it. It holds the public rules and the owner's base input."""
+
+    @abstractmethod
+    def check_input(self, update: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Validate the base input with the keys of ``update`` replaced, and return it ready for ``prepare``.
+
+        The update is untrusted: it never causes an import or a file read. It excludes ``tag`` and
+        ``expires``, which the member handles.
+
+        Raises:
+            InputError: naming the key, the value and what was expected.
+        """
+
+    @abstractmethod
+    def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
+        """Return the member's part in one decision, given a result of ``check_input``.
+
+        Raises:
+            NoDecision: if the member cannot take part with this input.
+        """
