@@ -26,8 +26,9 @@ def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment = {"kind": "alternatives", "alternatives": list(found.names)}
-    # Let each bid wait for the previous round's charge (lag 1). Overlapping rounds would only raise the
-    # regret, because all agents run in one process and there is no network latency to hide.
+    # Run the bidding rounds one after another (lag 1). Overlapping them hides network latency, but these
+    # agents share one process. Here it would only raise their regret, by making them bid on older
+    # information.
     return _scenario(found.scores, environment, {"name": "apex-voting", "lag": 1})
 
 
@@ -102,7 +103,10 @@ def _scenario(
 
 
 def _score_below(row: Sequence[float]) -> float:
-    """Return a score below all those in ``row``: the lowest minus the mean gap between adjacent scores."""
+    """Return a score that is worse than all of an agent's scores in ``row``.
+
+    It is the lowest score minus the mean gap between adjacent scores.
+    """
     return min(row) - ((max(row) - min(row)) / (len(row) - 1) or abs(row[0]) or 1.0)
 
 

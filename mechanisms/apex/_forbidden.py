@@ -32,8 +32,10 @@ def restrict_items(
     items: Sequence[str],
     capacities: Sequence[int],
 ) -> dict[str, Any]:
-    """Return the ``forbidden`` entry of the agents' inputs, which lists the items that each agent must not
-    get. In ``rows``, set the scores of these items to the agent's lowest score.
+    """Apply the scenario's list of items that each agent must not get.
+
+    Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
+    scores, give forbidden items the agent's lowest score.
 
     Raises:
         Invalid: for unknown names, or if some agents have too few permitted places.
@@ -46,8 +48,8 @@ def restrict_items(
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
     permitted = np.zeros((len(places), len(places)), np.int64)
     permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
-    # Find the agents that may be left without a permitted item: those whose removal does not shrink the
-    # maximum matching of agents to items.
+    # Check that every agent can get a permitted item. An agent may be left without one if a maximum matching
+    # of agents to items is just as large without that agent.
     losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
@@ -59,8 +61,10 @@ def restrict_items(
 def restrict_partners(
     spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
 ) -> dict[str, Any]:
-    """Return the ``forbidden`` entry of the agents' inputs, which lists the pairs that must not be matched.
-    In ``rows``, set the scores of forbidden partners to the agent's lowest score.
+    """Apply the scenario's list of pairs of agents that must not be matched.
+
+    Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
+    scores, give forbidden partners the agent's lowest score.
     """
     banned: dict[str, set[int]] = {i: set() for i in rows}
     for one, other in _pairs(spec, graph, _agents(graph), "agent"):
@@ -82,8 +86,8 @@ def resolve(own: PrivateInput) -> dict[str, Any]:
 
 
 def measure(run: FinishedRun) -> dict[str, float]:
-    """Return the largest probability that any agent reports for an item or partner forbidden to it. Return an
-    empty dict if nothing is forbidden.
+    """Measure how far the results violate the forbidden pairs: return the largest probability that an agent
+    gets a forbidden item or partner. Return an empty dict if nothing is forbidden.
     """
     own = next(iter(run.game.private.values()))
     pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]

@@ -21,8 +21,10 @@ def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[A
 
 
 def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-    """Return the ``capacities`` key of the environment section, as a dict by item name. If the items have
-    only the placeholder names ``good-0``, ``good-1``, ..., use a list or a single number instead.
+    """Convert the items' capacities to the scenario setting ``environment.capacities``.
+
+    The setting is a dict by item name. If the items have only the placeholder names ``good-0``, ``good-1``,
+    ..., it is a list or a single number.
     """
     counts = list(capacities.values())
     if list(capacities) != [f"good-{k}" for k in range(len(counts))]:

@@ -22,7 +22,8 @@ def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_Colum
     if "sides" in first:
         one, other = map(list, first["sides"])
         partners = {i: other if i in one else one for i in game.private}
-        # In version 0.1, a partner's index counts only agents in the same connected component.
+        # Results identify a partner by its index in a list of candidates. In results from version 0.1, that
+        # list holds only the agents in the same connected component of the network.
         if not is_revised(game.rules):
             partners |= {i: [j for j in partners[i] if j in part] for part in components for i in part}
         drawn = _ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)

@@ -24,7 +24,8 @@ _CHOICE = re.compile(
 )
 # Online forms export a grid question as several columns, each with a header "question [row]".
 _GRID = re.compile(r"(.*)\[(.+)\]")
-# Limit the number of agents, because all run in one process and each keeps every round's sum of bids.
+# The maximum number of agents. It limits memory use: all agents run in one process, and each stores the sum
+# of bids of every round.
 _MOST_AGENTS = 5000
 
 

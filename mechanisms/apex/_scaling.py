@@ -13,13 +13,17 @@ if TYPE_CHECKING:
 
 
 def is_revised(rules: Mapping[str, Any]) -> bool:
-    """Return whether the rules have revision 2 or later. Rules written by version 0.1 have no revision."""
+    """Return whether a run uses the current APEX rules (revision 2 or later) instead of those of version 0.1,
+    which have no revision number.
+    """
     return bool(rules.get("revision", 1) >= 2)
 
 
 def token_unit(rules: Mapping[str, Any]) -> float:
-    """Return the unit in which agents compute bids and charges, in tokens. It is the budget per round, or 1
-    under the rules of version 0.1.
+    """Return how many tokens make up one unit in the agents' internal arithmetic.
+
+    Bids and charges are computed in this unit. It is the budget per round, or 1 under the rules of version
+    0.1.
     """
     return float(rules["budget"]) if is_revised(rules) else 1.0
 
@@ -29,7 +33,7 @@ def rescale(rules: Mapping[str, Any]) -> Mapping[str, Any]:
     scaled = {key: value for key, value in rules.items() if key != "max_gain"}
     if is_revised(rules):
         for key in scaled.keys() & {"budget", "cap", "start", "beta"}:
-            # Round away the error of the division. It would change the hash of the rules, on which the random
-            # choice of the final outcome depends.
+            # Round the rescaled amount, so that it is identical for every budget size. These amounts are
+            # hashed to seed the final random draw, so even a floating-point error could change the outcome.
             scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
     return scaled

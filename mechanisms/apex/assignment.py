@@ -15,8 +15,8 @@ Integers = NDArray[np.int64]
 
 # The limit on the total weight of an assignment. Larger integers are not exact in the solver's float64.
 EXACT = 1 << 53
-# The price of an item or partner that the forbidden pairs rule out for an agent. It exceeds the token budget
-# of the longest run.
+# The price that stops an agent from choosing an item or partner ruled out by `environment.forbidden`. It
+# exceeds the token budget of even the longest run.
 _UNAFFORDABLE = 1 << 62
 
 
@@ -57,7 +57,8 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     column = np.asarray(found, np.int64)
     row = np.empty(n, np.int64)
     row[column] = np.arange(n)
-    # moves[a, b] is the weight lost when the agent that holds item a takes item b instead.
+    # moves[a, b] is how much the assignment's total weight falls if the holder of item a takes item b
+    # instead.
     owned = weights[row]
     moves = owned[np.arange(n), np.arange(n)][:, None] - owned
     # Merge identical columns, such as the copies of one item, into one node for the shortest-path search.
@@ -71,8 +72,8 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     if (paths.diagonal() < 0).any():
         raise ArithmeticError("the solver's assignment can be improved; expected an optimal one")
     loss = weights[np.arange(n), column][:, None] + paths[:, column].T
-    # free[i, j] is true if some optimal assignment gives item j to agent i. That is the case if the move,
-    # including the moves of the agents that it displaces, loses no weight.
+    # Find ties between optimal assignments. free[i, j] is true if agent i can take item j, and the displaced
+    # agents can be reassigned, without lowering the total weight.
     free = moves[column] + paths[:, column].T == 0
     if int(free.sum()) > n:
         column = _first(column, free)
@@ -99,8 +100,10 @@ def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
 
 
 def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> list[int]:
-    """Find a cyclic swap of items (columns) that gives the owner of item ``vacated`` the lowest-numbered item
-    possible. Return the items in the cycle, or an empty list if the owner cannot get a lower one.
+    """Break a tie between assignments by moving one agent to the lowest-numbered item that it can get.
+
+    That agent holds item ``vacated``, and swaps items (matrix columns) with other agents in a cycle. Return
+    the items in the cycle, or an empty list if the agent cannot get a lower one.
 
     The owner of each column moves to the preceding one. Only the columns in ``unseen`` are used.
     """

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 # The rounding error tolerated in a voter's charge, which is a small difference of large numbers.
 ROUNDING = 1e-9
 _SQUARE = float(UNIT) * UNIT
-# The lower end of the search for the best bid.
+# The smallest bid tried when searching for the bid that would have served a voter best.
 LOWEST = 1e-6
 
 
@@ -69,7 +69,9 @@ def highest(tokens: float, beta: float) -> float:
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """Limits on an agent's gain per round from deviating, where its favourite outcome has utility 1.
+    """Bounds on how much utility per round an agent could have gained by deviating.
+
+    Utilities are scaled so that the agent's favourite outcome is worth 1.
 
     Attributes:
         regret: the gain from the best constant bid within the cap and budget, with the other bids fixed.
@@ -119,8 +121,9 @@ class SmoothVotingMenu:
         return low
 
     def worth(self, row: Vector, bid: float, true: Vector, budget: float) -> float:
-        """Return the agent's true utility per round if it reports the utilities ``row`` and bids ``bid``
-        until its budget runs out.
+        """Return the agent's true utility per round from a possibly false report and a constant bid.
+
+        The agent reports the utilities ``row``, and bids ``bid`` until its budget runs out.
         """
         lottery, costs = self.reporting(row, bid)
         paid = np.cumsum(costs) <= budget * (1.0 + ROUNDING)
@@ -152,7 +155,8 @@ class SmoothVotingMenu:
 
 
 class VotingMenu(SmoothVotingMenu):
-    """The lotteries a voter could have bought in each round, with the other bids fixed.
+    """The lotteries that a voter could have obtained in each round by bidding differently, while the other
+    voters keep their bids.
 
     Args:
         totals: (rounds, alternatives) the sums over all voters, in units of 1 / UNIT^2.

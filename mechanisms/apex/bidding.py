@@ -13,8 +13,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 LOWEST = 1e-3
-# During a warm-up, each bid waits for the previous round's charge. The warm-up lasts PATIENT rounds, but at
-# most 1/ONE_IN of the run. Afterwards the bids are about right, so using older charges does little harm.
+# The length of the warm-up: PATIENT rounds, but at most the fraction 1/ONE_IN of the run. During the warm-up,
+# an agent waits to learn each round's charge before it bids again. Later rounds may overlap, because bids are
+# then about right and older charges suffice.
 PATIENT, ONE_IN = 20, 50
 
 
@@ -63,7 +64,9 @@ class Bidder:
 
 
 class Add(Bidder):
-    """An additive rule: raise the bid by one step per unspent token (APEX paper, proof of Theorem 5)."""
+    """A bidding rule that raises the bid in proportion to the tokens left unspent in a round (APEX paper,
+    proof of Theorem 5).
+    """
 
     def next(self, seen: BidContext) -> float:
         """Return the previous bid plus the step size times the unspent part of one round's budget."""
@@ -71,7 +74,7 @@ class Add(Bidder):
 
 
 class Multiply(Bidder):
-    """A multiplicative rule that steers the charge towards the budget per round."""
+    """A bidding rule that scales the bid up or down so that the agent spends its per-round budget."""
 
     eta = 0.3
 
@@ -84,7 +87,9 @@ class Multiply(Bidder):
 
 
 class Remaining(Bidder):
-    """A multiplicative rule that steers the charge towards the remaining tokens per round."""
+    """A bidding rule that scales the bid up or down to spread the agent's remaining tokens evenly over the
+    remaining rounds.
+    """
 
     eta = 0.3
 
@@ -112,7 +117,8 @@ class Dual(Bidder):
 
 
 class Root(Bidder):
-    """A rule that assumes quadratic charges and aims to spend the remaining tokens evenly.
+    """A bidding rule that aims to spend the remaining tokens evenly. It assumes that the agent's charge grows
+    with the square of its bid.
 
     Charges are about quadratic in the bid when the lottery is smooth. The rule then needs neither small steps
     nor knowledge of the typical bid.
@@ -236,7 +242,9 @@ class BiddingRules:
         return min(PATIENT, self.rounds // ONE_IN) if self.lag > 1 else 0
 
     def lag_of(self, round_: int) -> int:
-        """Return the age, in rounds, of the latest charge that this round's bid may use."""
+        """Return the feedback delay for this round's bid. A delay of k means that the agent may use only
+        charges from at least k rounds earlier.
+        """
         return 1 if round_ <= self.patient else self.lag
 
 
@@ -263,8 +271,9 @@ class TokenBudget:
     ) -> None:
         self._terms, self._rule, self._ceiling, self._highest = terms, rule, ceiling, highest
         self._bend = bend
-        # Pass amounts to custom rules in tokens, not in multiples of the budget. Do the same for the rule
-        # `dual` if the scenario sets its step size, because that step size has a unit.
+        # Choose the unit of the amounts that the bidding rule sees. Built-in rules work in multiples of the
+        # per-round budget, and custom rules work in tokens. The built-in rule `dual` also works in tokens if
+        # the scenario sets its step size, because that setting depends on the unit.
         in_tokens = type(rule) not in RULES.values() or (type(rule) is Dual and terms.eta is not None)
         self._scale = terms.unit if in_tokens else 1.0
         self.unit = terms.unit
@@ -316,8 +325,8 @@ class TokenBudget:
                 raise ValueError(f"round {t}: the rule bids {wanted}; expected a number")
             self._wanted = min(max(wanted / scale, LOWEST), terms.cap)
         bid = min(max(0.0, self._bend(self._wanted, t)), terms.cap)
-        # Up to `lag` bids await their charges at once, so each may risk only 1/lag of the remaining tokens.
-        # Otherwise nothing would be left for the next bids.
+        # Rounds overlap, so up to `lag` bids may be unpaid at once. Let each bid cost at most 1/lag of the
+        # remaining tokens, so that some are left for the following bids.
         left = budget - self._known
         left = min(left - math.fsum(self._most[self._counted :]), left / lag)
         whole = math.floor(min(bid, self._highest(left)) * UNIT) if left > 0.0 else 0
@@ -326,6 +335,6 @@ class TokenBudget:
         return whole
 
     def charged(self, charge: float, utility: float) -> None:
-        """Record the agent's charge and utility for the earliest round that has none yet."""
+        """Record the agent's charge and utility for one round. Calls must be in round order."""
         self.charges.append(charge)
         self.utilities.append(utility)

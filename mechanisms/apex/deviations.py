@@ -32,8 +32,10 @@ class ApexDeviations(DeviationModel):
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return for each agent a function from a strategy to its utility per round. The agent reports the
-        strategy's preferences and makes the best affordable bids, while the others repeat their bids.
+        """Return for each agent a function that gives its utility per round under a deviation strategy.
+
+        The agent reports the strategy's preferences and makes the best affordable bids, while the others
+        repeat their bids.
         """
         own, bids = {i: game.private[i] for i in results}, {i: r["bids"] for i, r in results.items()}
         again = resolve(self._again)(game.rules, own, bids)

@@ -17,7 +17,8 @@ from vicinal.mechanisms.apex.assignment import assign, row_menus
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The function `distance` tries scaling all item prices down. This is the spacing of the multipliers tried.
+# The search for equilibrium prices multiplies all item prices by factors from 1 down towards 0, in steps of
+# this size.
 STEP = 0.005
 
 
@@ -65,8 +66,10 @@ class Distance:
 
 
 def distance(utilities: Matrix, chances: Matrix, prices: Vector) -> Distance:
-    """Return the distance of the random assignment ``chances`` from a competitive equilibrium. Try scaling
-    the prices by factors up to 1, and use the best factor at which every agent can afford its lottery.
+    """Return how far the random assignment ``chances`` is from a competitive equilibrium.
+
+    The distance is the most that an agent could gain by buying another lottery. The prices are scaled by a
+    factor of at most 1, chosen to minimise the distance while every agent can afford its own lottery.
     """
     had, cost = (utilities * chances).sum(axis=1), float((chances @ prices).max())
     found = Distance(np.inf, np.nan)

@@ -47,11 +47,12 @@ TRIES, LEAST = 300, 12
 _CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
 # The tolerance for comparing the lotteries of identical agents. It allows for the regularised solver's error.
 _EQUAL_CHANCES = 1e-6
-# The coefficient in the default limit on an agent's gain from deviating. As for regret in online learning,
-# the limit is proportional to sqrt(lag / rounds), where lag is the delay in rounds before a charge is known.
+# By default, a run fails its check if an agent could gain more than _GAIN_FACTOR * sqrt(lag / rounds) by
+# deviating. `lag` is the number of rounds until an agent learns its charge. Regret bounds in online learning
+# have the same form.
 _GAIN_FACTOR = 2.5
-# The default limit on the gain from deviating is at most _WEAKEST_LIMIT. Runs with fewer than _FEWEST_ROUNDS
-# rounds are mostly warm-up and have no default limit.
+# By default, the check of a run never accepts a gain from deviating above _WEAKEST_LIMIT. Runs shorter than
+# _FEWEST_ROUNDS get no default limit, because their bids have had little time to converge.
 _WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 
 
@@ -208,15 +209,18 @@ def _drawn_names(run: FinishedRun) -> dict[str, str | None]:
             own = run.game.private[agent]
             names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
             if "sides" in own and not is_revised(run.game.rules):
-                # In version 0.1, a partner's index counts only agents in the same connected component.
+                # Results identify a partner by its index in a list of candidates. In results from version
+                # 0.1, that list holds only the agents in the same connected component of the network.
                 names = [i for i in names if i in part.agents]
             found[agent] = dict(enumerate(names)).get(run.results[agent]["drawn"])
     return found
 
 
 def _inequalities(played: Sequence[Replay]) -> Iterator[tuple[float, list[str]]]:
-    """For each group of identical agents, yield the largest difference between two agents' probabilities of
-    the same outcome, and the ids of these two agents.
+    """Measure how unequally identical agents were treated.
+
+    For each group of identical agents, yield the largest difference between two agents' probabilities of the
+    same outcome, and the ids of these two agents.
     """
     for one in played:
         for group in one.identical():
@@ -243,8 +247,8 @@ def _certificate_law(found: Result, group: str) -> Check:
 
 
 def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
-    """Search for profitable misreports of utilities. If about ``TRIES`` attempts are too few to cover all
-    agents, examine an evenly spaced subset.
+    """Search for profitable misreports of utilities. The search is limited to about ``TRIES`` attempts, so in
+    a large group it examines only an evenly spaced subset of the agents.
     """
     every = [(one, i) for one in played for i in one.agents]
     looked = every[:: max(1, -(-len(every) * LEAST // TRIES))]

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
 
-# The number of low bits dropped from each product of a bid and a utility, so that sums of these products are
+# An assignment weight is a bid times a utility, shifted right by this many bits so that sums of weights are
 # exact in float64. The resulting weights are in units of 2^-30.
 SHIFT = 10
 WEIGHT = UNIT * UNIT >> SHIFT
@@ -98,8 +98,8 @@ class AssignmentMarket:
             for k, (agent, _, _) in enumerate(one)
         }
         self._bidding = [self.seats[agent] for agent in self.agents]
-        # For each side of the market, map the matrix index of an item or partner to its index in an agent's
-        # list of utilities.
+        # The assignment matrix and the agents' utility lists number the items or partners differently. Build
+        # a lookup from matrix index to list index for each side of the market.
         if sides is None:
             self._entries, self._width = [items], len(rows[0][2])
         else:
@@ -108,14 +108,16 @@ class AssignmentMarket:
                 for others, names in ((columns, sides[1]), (rows, sides[0]))
             ]
             self._width = max(map(len, sides)) if symmetric else n
-        # Version 0.1 identifies partners by their matrix index.
+        # Results from version 0.1 identify a partner by its index in the assignment matrix, so they need no
+        # conversion.
         self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
         self.allowed = self._find_allowed(forbidden) if forbidden else None
         self._twins = self.identical() if symmetric else []
 
     def _find_allowed(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
-        """Return a Boolean matrix that says which items or partners each agent can get in some complete
-        assignment without forbidden pairs.
+        """Return a Boolean matrix of the items or partners that each agent can get.
+
+        An entry is true if its pair occurs in some complete assignment that has no forbidden pair.
         """
         permitted = np.ones((self.size, self.size), np.int64)
         for agent, index in forbidden:
@@ -137,8 +139,10 @@ class AssignmentMarket:
         return [group for group in groups.values() if len(group) > 1]
 
     def pools(self, bids: Sequence[int]) -> Integers | None:
-        """Group identical agents with equal bids into pools. Return an array with a pool label for each
-        position on each of the market's two sides.
+        """Find the agents that must be treated equally because they are identical and bid the same.
+
+        Each such group is a pool. The result has a pool label for each row and each column of the assignment
+        matrix.
 
         Permuting such a pool maps an optimal assignment to another one, so the uniform lottery over these
         permutations is a VCG outcome too. Returns None if no agents are identical.
@@ -170,8 +174,10 @@ class AssignmentMarket:
         return lottery, int(prices[places].sum()) / (len(places) * WEIGHT)
 
     def draw(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
-        """Sample a round and one of its tied assignments, given a uniform ``number`` in [0, 1). Return the
-        matrix index of the item or partner that the agent gets.
+        """Draw an agent's final item or partner, and return its index in the assignment matrix.
+
+        The uniform random ``number`` in [0, 1) selects a round, and breaks that round's ties between
+        identical agents.
         """
         settled = settle(self, tuple(bids[int(number * len(bids))]))
         if settled.pools is None:
@@ -187,8 +193,8 @@ class AssignmentMarket:
         return int(column[k] if side == 0 else column.index(k))
 
     def outcome(self, agent: AgentId, place: int) -> int:
-        """Convert the matrix index ``place`` to an index into the agent's list of items or partners. An index
-        past the last partner means that the agent stays unmatched.
+        """Convert an index of the assignment matrix to an index into the agent's list of items or partners.
+        An index past the last partner means that the agent stays unmatched.
         """
         return int(self._outcomes[self.seats[agent][0]][place])
 
@@ -214,7 +220,9 @@ class AssignmentMarket:
         return found[0][:, None] * self.own >> SHIFT, found[1] * self.theirs >> SHIFT
 
     def utilities(self, agent: AgentId) -> Integers:
-        """Return an agent's utility for each partner or copy of an item in the assignment matrix."""
+        """Return an agent's utility for each partner or item, in the order of the assignment matrix. An item
+        appears once per unit of its capacity.
+        """
         side, k = self.seats[agent]
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
@@ -225,15 +233,19 @@ class AssignmentMarket:
         return int((settled.column if side == 0 else settled.row)[k])
 
     def prices(self, settled: AssignmentRound, agent: AgentId) -> Integers:
-        """Return the price that an agent would pay for each partner or copy of an item in one round."""
+        """Return the price that an agent would pay for each partner or item in one round. An item appears
+        once per unit of its capacity.
+        """
         side, k = self.seats[agent]
         found: Integers = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
         return found
 
 
 def _among(row: Row, others: Sequence[Wish], names: tuple[str, ...], size: int) -> list[int]:
-    """Select from ``row`` an agent's utilities for the partners in ``others``. Pad the list to ``size`` with
-    its utility of staying unmatched.
+    """Return an agent's utilities for the partners that are present (``others``).
+
+    ``row`` holds its utilities for all possible partners. The result is padded to length ``size`` with its
+    utility of staying unmatched.
     """
     there = [row[names.index(agent)] for agent, _, _ in others]
     return there + [row[-1]] * (size - len(there))

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 # The largest number of agents whose preferences fit in one message of 1 MiB.
 MOST_PLACES = 400
-# The highest default bid, as a multiple of the budget per round. Sums of such bids are still exact in float64
-# for the largest assignment problem.
+# The default limit on bids never exceeds this multiple of the budget per round. That keeps sums of bids exact
+# in float64, even in the largest assignment problem.
 _HIGHEST_BID = 4000
 
 
@@ -195,8 +195,9 @@ class Voting(ApexMechanism):
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
-            # Treat a budget below 1 as 1 when testing the maximum bid (`cap`) for overflow. If dividing by
-            # such a budget makes the maximum bid too large, the agents lower that maximum themselves.
+            # Agents divide bids by the budget, so a budget above 1 allows larger bids without overflow. A
+            # budget below 1 needs no stricter check here, because the agents then lower the maximum bid
+            # themselves if necessary.
             most = max(most, most * spec.mechanism.budget)
         if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"

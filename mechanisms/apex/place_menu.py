@@ -41,8 +41,10 @@ class AssignmentMenu:
         return places, float(self._prices[np.arange(len(places)), places].sum())
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """Return the shadow price of the agent's budget: the lowest value that the agent can put on a token
-        without its best choices costing more than ``budget`` in total.
+        """Return the shadow price of the agent's budget, in utility per token.
+
+        This is the lowest value of a token at which the agent's best choices cost at most ``budget`` in
+        total.
         """
         low, high = 0.0, 1.0
         if self.choosing(row, low)[1] <= budget:
@@ -55,15 +57,16 @@ class AssignmentMenu:
         return high
 
     def worth(self, row: Vector, factor: float, true: Vector, budget: float) -> float:
-        """Return the agent's true utility per round from spending its budget according to the utilities
-        ``row``, which may be false.
+        """Return the agent's true utility per round if it spends its budget as though its utilities were
+        ``row``.
 
         Args:
             factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.
         """
         price, rounds = self.affordable(row, budget), len(self._prices)
         (cheap, low), (dear, high) = self.choosing(row, price), self.choosing(row, price, dear=True)
-        # Mix the cheapest and the most expensive of the tied best choices, to spend the budget exactly.
+        # Several choices may be equally good after subtracting their cost. Randomise between the cheapest and
+        # the most expensive of them, so that the agent spends its budget exactly.
         if factor == 1.0:
             part = min(1.0, (budget - low) / (high - low)) if high > low else 0.0
             return float((1.0 - part) * true[cheap].sum() + part * true[dear].sum()) / rounds

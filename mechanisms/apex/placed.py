@@ -63,7 +63,8 @@ class AssignmentReplay:
         market = self.market
         keeping, count = set(self._kept), len(self.agents)
         self._utilities = np.empty((self.terms.rounds, count))
-        # Sum each agent's lotteries separately over the first and the second half of the run.
+        # Sum each agent's lotteries separately for each half of the run, so that the second half alone can be
+        # compared with an equilibrium.
         self._chances = np.zeros((2, count, market.size))
         true = np.array([self.utilities(agent) for agent in self.agents])
         lotteries = np.empty_like(true)
@@ -93,7 +94,9 @@ class AssignmentReplay:
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """Return an agent's utility for each partner or copy of an item, scaled to lie between 0 and 1."""
+        """Return an agent's utility for each partner or item, scaled to [0, 1]. An item appears once per unit
+        of its capacity.
+        """
         return self.market.utilities(agent) / UNIT
 
     def lottery(self, agent: str) -> Vector:
@@ -118,11 +121,16 @@ class AssignmentReplay:
         return math.fsum(self._charges[:, self.agents.index(agent)])
 
     def menu(self, agent: str) -> AssignmentMenu:
-        """Return the prices that an agent faced in the rounds used to bound its gain from deviating."""
+        """Return the prices that an agent faced, for computing what it could have gained by deviating. Long
+        runs keep the prices of only a sample of the rounds.
+        """
         return AssignmentMenu(self._prices[:, self.agents.index(agent)])
 
     def had(self, agent: str) -> tuple[float, float]:
-        """Return an agent's total utility and budget in the rounds used to bound its gain from deviating."""
+        """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
+
+        Both cover only the rounds sampled to bound that gain.
+        """
         k = self.agents.index(agent)
         utility = float(self._utilities[self._kept, k].sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
@@ -148,8 +156,9 @@ class AssignmentReplay:
         return best / len(self._kept)
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return an agent's true utility per round if it reports the utilities that ``strategy`` chooses and
-        makes the best affordable bids for them.
+        """Return an agent's true utility per round if it misreports according to ``strategy``.
+
+        The agent makes the best affordable bids for the utilities that it reports.
         """
         _, budget = self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
@@ -232,21 +241,26 @@ class RegularisedReplay(AssignmentReplay):
         return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
     def menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
-        """Return the lotteries that an agent could have got with other bids, in the rounds used to bound its
-        gain from deviating.
+        """Return the lotteries that an agent could have obtained by bidding differently.
+
+        They cover only the rounds sampled to bound its gain from deviating.
         """
         said = self._bids[:, self._kept].T.tolist()
         return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
 
     def had(self, agent: str) -> tuple[float, float]:
-        """Return an agent's total utility and budget in the rounds used to bound its gain from deviating."""
+        """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
+
+        Both cover only the rounds sampled to bound that gain.
+        """
         k = self.agents.index(agent)
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return an agent's true utility per round if it reports the utilities that ``strategy`` chooses and
-        makes the best affordable constant bid for them.
+        """Return an agent's true utility per round if it misreports according to ``strategy``.
+
+        The agent makes the best affordable constant bid for the utilities that it reports.
         """
         menu, (_, budget) = self.menu(agent), self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The decay of the bid update: after t charges, the initial step size is divided by (1 + t/HALF)^POWER.
+# Agents adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
+# value divided by (1 + t/HALF)^POWER.
 HALF, POWER = 30.0, 0.7
 # The maximum number of prices that an agent stores to bound its gain from deviating. If a run has more, the
 # agent stores the prices of a sample of the rounds.
@@ -64,8 +65,9 @@ def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
 def _market_for(
     rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]
 ) -> AssignmentMarket:
-    """Return the assignment problem for the agents' preferences, ``wishes``. ``own`` may be any agent's
-    input, because only its public entries are read.
+    """Build the assignment problem from all agents' preferences (``wishes``).
+
+    ``own`` may be any agent's input, because only its public entries are read.
     """
     capacities = tuple(own["capacities"]) if "capacities" in own else None
     forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
@@ -144,8 +146,8 @@ class AssignmentDecision:
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
         spent = math.fsum(purse.charges[t] for t in self._kept)
-        # The bound on the gain from deviating may cover only a sample of the rounds. Use the budget of those
-        # rounds, or what the agent spent in them if that is more.
+        # The agent's gain from deviating may be evaluated on only a sample of the rounds. Let the deviation
+        # spend the budget of those rounds, or the agent's actual spending in them if that is higher.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(

@@ -35,7 +35,9 @@ class RegularisedRound:
     charges: Mapping[str, float]
 
     def lottery(self, market: AssignmentMarket, agent: str) -> Vector:
-        """Return an agent's probability of getting each partner or copy of an item in this round."""
+        """Return an agent's probability of getting each partner or item in this round. An item appears once
+        per unit of its capacity.
+        """
         side, k = market.seats[agent]
         found: Vector = self.chances[k] if side == 0 else self.chances[:, k]
         return found
@@ -43,7 +45,8 @@ class RegularisedRound:
 
 @functools.lru_cache(maxsize=128)
 def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: float) -> RegularisedRound:
-    """Solve one round with all agents, and without each in turn, to get the lottery and the VCG charges.
+    """Compute one round's lottery and VCG charges. This solves the assignment problem once with all agents,
+    and once more with each agent left out.
 
     The problems are solved in one batch, which is cached for all agents in the process.
 

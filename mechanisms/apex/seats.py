@@ -43,7 +43,9 @@ class PreferenceReporter:
         return tuple(sorted(part))
 
     def settle(self, total: tuple[Wish, ...]) -> Mapping[str, float]:
-        """Return no measurements: this round only exchanges preferences."""
+        """Do nothing and return no measurements, because the round that exchanges preferences has no outcome
+        or charge.
+        """
         return {}
 
     def part_fits(self, part: Any, agents: int) -> bool:
@@ -137,7 +139,9 @@ class AssignmentBidder:
         return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
 
     def menu(self) -> Any:
-        """Return the prices that the agent faced in the rounds used to bound its gain from deviating."""
+        """Return the prices that the agent faced, for computing what it could have gained by deviating. Long
+        runs keep the prices of only a sample of the rounds.
+        """
         return AssignmentMenu(np.array(self.prices))
 
 
@@ -179,8 +183,9 @@ class RegularisedBidder(AssignmentBidder):
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
     def menu(self) -> Any:
-        """Return the lotteries that the agent could have got with other bids, in the rounds used to bound its
-        gain from deviating.
+        """Return the lotteries that the agent could have obtained by bidding differently.
+
+        They cover only the rounds sampled to bound its gain from deviating.
         """
         said = [self._said[t] for t in sorted(self._kept)]
         return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)

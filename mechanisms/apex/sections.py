@@ -105,7 +105,9 @@ class ScoresSection(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Remove pydantic's union tags for ``scores`` from an error location."""
+        """Return the key path of a validation error as the user wrote it. This removes the union tags that
+        pydantic inserts under ``scores``.
+        """
         return _untagged(cls, rest)
 
     @model_validator(mode="after")
@@ -186,7 +188,9 @@ class PartnersEnvironment(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Remove pydantic's union tags for ``scores`` from an error location."""
+        """Return the key path of a validation error as the user wrote it. This removes the union tags that
+        pydantic inserts under ``scores``.
+        """
         return _untagged(cls, rest)
 
 

@@ -53,7 +53,8 @@ def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
 
 
 def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
-    """Return a starting value for each agent's dual variable, which makes its probabilities sum to 1.
+    """Return starting values for the agents' dual variables. Each is the Lagrange multiplier of the
+    constraint that one agent's probabilities sum to 1.
 
     With the entropy regulariser the values are optimal for ``b``, the items' dual variables.
     """
@@ -103,8 +104,9 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
         # Hold the last item's price fixed, since only price differences matter.
         schur = -np.einsum("bij,bik->bjk", slope, scaled)
         diagonal = np.arange(schur.shape[1])
-        # When all probabilities are near 0 or 1, the Newton system is almost singular: groups of prices can
-        # shift together at no cost. A small addition to the diagonal keeps them in place.
+        # Add a little to the diagonal to keep the Newton step stable. When all probabilities are near 0 or 1,
+        # the system is almost singular, because groups of item prices can shift together without changing the
+        # objective.
         schur[:, diagonal, diagonal] += slope.sum(axis=1) * (1.0 + 1e-9)
         right = columns - np.einsum("bij,bi->bj", scaled, rows)
         db: Batch = np.zeros_like(b)
@@ -136,8 +138,8 @@ def decompose(chances: Any, number: float) -> list[int]:
     left, reached, n = np.array(chances, float), 0.0, len(chances)
     column = np.arange(n)
     for _ in range(n * n):
-        # Split off the assignment with the largest product of remaining probabilities. This is an adequate
-        # substitute for the ideal choice, the assignment whose smallest probability is largest.
+        # Choose the next assignment of the Birkhoff decomposition. Ideally it would maximise the smallest of
+        # its remaining probabilities; maximising their product is good enough.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = assign(weights - weights.min()).column
         part = float(left[np.arange(n), column].min())

@@ -69,8 +69,9 @@ class VotingReplay:
         return []
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return a voter's true utility per round if it reports the utilities that ``strategy`` chooses and
-        makes the best affordable constant bid for them.
+        """Return a voter's true utility per round if it misreports according to ``strategy``.
+
+        The voter makes the best affordable constant bid for the utilities that it reports.
         """
         menu, true = self.menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self.agents.index(agent)].tolist()))) / UNIT

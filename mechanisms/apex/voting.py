@@ -27,15 +27,17 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The decay of the bid update: after t charges, the initial step size is divided by (1 + t/HALF)^POWER.
+# Voters adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
+# value divided by (1 + t/HALF)^POWER.
 HALF, POWER = 50.0, 0.5
-# In groups of up to WAITING voters, each round waits for the previous round's sum of bids. Larger groups have
-# deeper spanning trees and slower hops, so they keep LAG rounds in progress at once.
+# By default, a vote with at most WAITING voters runs one bidding round at a time. A larger vote overlaps LAG
+# rounds to hide latency, because its spanning tree is deeper and each hop is slower.
 WAITING, LAG = 100, 20
 
 
 def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float]:
-    """Derive the bidding parameters and the entropy weight beta from the rules and the number of voters.
+    """Return the bidding parameters for a vote of this size, and beta, the weight of the entropy regulariser
+    that smooths the lottery.
 
     Raises:
         ValueError: if a sum could overflow 63 bits.
@@ -47,8 +49,8 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float
     beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
     if agents * cap * UNIT * UNIT > LARGEST:
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
-    # Start at a bid that costs about one round's budget. A charge is roughly bid^2 times the variance of the
-    # voter's utility, divided by twice the entropy weight beta.
+    # Choose a first bid that costs about one round's budget. A bid costs roughly bid^2 * variance / (2 beta),
+    # where the variance is that of the voter's utility and beta is the weight of the entropy regulariser.
     start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
     lag = rules.get("lag") or (1 if agents <= WAITING else LAG)
     return BiddingRules(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
@@ -92,8 +94,8 @@ class Voter:
         return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """Return whether the partial sum ``part`` has one integer per alternative, each in the range that the
-        bids of ``agents`` voters can reach.
+        """Return whether ``part`` is a possible sum of bids from a subtree of ``agents`` voters. It must have
+        one integer per alternative, within the range that those bids can reach.
         """
         if type(part) is not tuple or len(part) != len(self._row):
             return False

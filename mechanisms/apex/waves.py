@@ -54,7 +54,8 @@ class Schedule:
     def __init__(self, rounds: int, lag: int, depth: int, patient: int = 0, *, last: bool = True) -> None:
         self.rounds, self.lag, self.depth, self._last = rounds, lag, depth, last
         self._back = 2 * depth
-        # At most one bidding round may start per message step, so `lag` rounds take at least `lag` steps.
+        # The number of message steps allotted to `lag` overlapping bidding rounds. It covers a trip up and
+        # down the tree, and is at least `lag` because only one round may start per step.
         self._there_and_back = max(self._back, lag)
         self._patient = min(patient, rounds - 1)
         self._patience = self._patient * self._back
@@ -164,8 +165,9 @@ def waves(
     """
     up, down = schedule.depth - tree.hops, schedule.depth + tree.hops
     begin, below, totals = 0, (), list[Any]()
-    # `strange` maps a child to the first round in which it forwarded a wrong sum.
-    # `parted` holds the neighbours whose running hash differs from ours.
+    # Track evidence of tampering with the bid totals. `strange` maps each child in the tree to the first
+    # round in which it forwarded a wrong total. `parted` holds the neighbours whose hash of all totals
+    # differs from ours.
     strange, parted = dict[str, int](), set[str]()
     mark, measured = beginning(rules) if isinstance(rules, str) else rules, facts
     if resume is not None:
@@ -230,8 +232,10 @@ def _first(one: Alarm | None, other: Any) -> Alarm | None:
 def _aloud(
     schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, body: Any, src: AgentId
 ) -> bool:
-    """Return whether a neighbour's broadcast is well formed. A broadcast from the parent or a child must
-    contain a round's total if, and only if, the schedule calls for one in this step.
+    """Return whether a neighbour's broadcast is well formed.
+
+    A broadcast from this agent's parent or child in the tree must contain a round's total exactly when the
+    schedule calls for one.
     """
     if type(body) is not tuple or len(body) != 3:
         return False

@@ -20,22 +20,27 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.arrays import Array
 
-# Candidate explanations of an unexpected action, one tuple per pass of the equilibrium search. Each number
-# says how likely the player's other types are to take that action, relative to one suspected type.
+# After an unexpected action, observers suspect one type of the player that took it. These ratios say how
+# likely each other type is to take that action, compared with the suspected type. Each pass of the
+# equilibrium search tries one tuple of ratios.
 _RATIOS = ((), (0.0,), (0.0, 0.1, 0.3, 0.6))
 _FINE = (np.arange(1, 128) / 128.0) ** 2
 
 
 def add_trembles(gamma: Array, weights: Array) -> Array:
-    """Return the action probabilities ``gamma`` (types, actions, batch), giving a tiny probability to each
-    action that no type plays. That probability is proportional to ``weights`` (types, batch).
+    """Give a tiny probability to each action that no type plays, so that Bayes' rule applies after it.
+
+    ``gamma`` holds the action probabilities, shaped (types, actions, batch); the result is a modified copy.
+    The tiny probabilities are proportional to ``weights``, shaped (types, batch).
     """
     return np.where(gamma.any(axis=0), gamma, _TREMBLE * weights[:, None])
 
 
 def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
-    """Yield candidate weights for the equilibrium search. A weight says how likely a player's type is to take
-    an unexpected action, and so determines what the other players infer from that action.
+    """Yield the assumptions to try about which types take unexpected actions.
+
+    Each assumption gives every type a weight: its relative probability of taking such an action. The weights
+    determine what the other players infer from the action.
 
     The batches go from coarse to fine. Each has one array (types, candidates) per player.
     """
@@ -45,8 +50,8 @@ def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
             for k in types
         ]
         yield [np.array(own).T for own in zip(*itertools.product(*options), strict=True)]
-    # If future payoffs change steeply with the belief, only a narrow range of beliefs deters a deviation.
-    # Scan the weights finely, for one player at a time.
+    # Finally, try many closely spaced beliefs about who takes an unexpected action, for one player at a time.
+    # If future payoffs change steeply with the belief, only a narrow range of beliefs deters that action.
     for player, k in enumerate(types):
         for suspect in range(k):
             weights = [np.zeros((other, _FINE.size)) for other in types]
@@ -63,8 +68,8 @@ class TremblingStage(StageGame):
     """
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
-        """Return each action's expected payoff, after giving unplayed actions tiny probabilities that
-        determine the beliefs which follow them.
+        """Return each action's expected payoff. Unplayed actions first get tiny probabilities, so that Bayes'
+        rule defines the beliefs after them.
         """
         players = len(gamma)
         return super().worth(pi[:players], list(map(add_trembles, gamma, pi[players:])), whom)

@@ -21,8 +21,9 @@ _TREMBLE = 1e-100
 
 
 def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
-    """Return the joint probability of an agent's type and action, shaped (types, actions, batch), and the
-    probability of each action, shaped (actions, batch).
+    """Return the two terms of Bayes' rule for one agent: P(type, action) and P(action).
+
+    Their shapes are (types, actions, batch) and (actions, batch).
 
     Args:
         pi: (types, batch) the belief about the agent's type.
@@ -59,8 +60,10 @@ def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
 
 
 def moved(game: TypedGame, j: int, belief: Array, profile: tuple[int, ...]) -> Array:
-    """Convert a belief (types, batch) about agent j's current type to one about its next type, given the
-    actions of all players in ``profile``.
+    """Predict agent j's type in the next stage from a belief about its current type.
+
+    Both beliefs have the shape (types, batch). The transition depends on ``profile``, the actions of all
+    players.
     """
     kernel = game.kernels[j]
     if kernel is None:

@@ -25,7 +25,9 @@ MOST_BYTES = 900_000
 ON = 1e-9
 
 Beliefs = tuple[tuple[float, ...], ...]  # the distribution of each agent's type
-More = tuple[tuple[float, ...], ...]  # for each player, the beliefs added to the uniform grid of beliefs
+# For each player, the extra beliefs at which the game is solved, in addition to the evenly spaced grid
+# points.
+More = tuple[tuple[float, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,12 +122,16 @@ class PolicyBook:
         return self.tables[left].values if left >= 0 else None
 
     def outlook(self, ahead: Array | None) -> StageGame:
-        """Return one stage of the game, with ``ahead`` as the expected payoffs from all later stages."""
+        """Build the one-stage game that the players face, given their expected payoffs from all later stages
+        (``ahead``).
+        """
         return outlook(self.game, self.terms, self.grid, ahead)
 
     def verify(self) -> PolicyVerification:
-        """Measure the errors of all stages' tables: the largest gain from switching to another action
-        (regret), and the largest gap between a stored and a recomputed payoff (Bellman error).
+        """Measure how far the stored solution is from an exact equilibrium, over all stages.
+
+        The regret is the largest gain from switching to another action. The Bellman error is the largest gap
+        between a stored and a recomputed payoff.
         """
         beliefs = self.grid.beliefs()
         residual, at, bellman = -1.0, 0, 0.0
@@ -186,8 +192,10 @@ class PolicyBook:
         return [found[k] for k in range(len(many))]
 
     def _on_grid(self, stage: int, many: Sequence[Beliefs]) -> dict[int, tuple[Array, float]]:
-        """Look up those beliefs in ``many`` that lie on the grid. Map the index of each to its stored action
-        probabilities and their largest regret.
+        """Look up the precomputed strategies for a list of beliefs, skipping beliefs that are not grid
+        points.
+
+        The result maps an index into ``many`` to the stored action probabilities and their largest regret.
         """
         at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
         for j, axis in enumerate(self.grid.axes):
@@ -207,7 +215,9 @@ class PolicyBook:
 
 
 def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Array | None) -> StageGame:
-    """Return one stage of the game, with ``ahead`` as the expected payoffs from all later stages."""
+    """Build the one-stage game that the players face, given their expected payoffs from all later stages
+    (``ahead``).
+    """
     unit = game.scale if terms.relative and game.scale else 1.0
     return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 

@@ -20,8 +20,10 @@ def uniform(secret: str, what: str) -> float:
 
 
 def drawn(pmf: Sequence[float] | Array, u: float) -> int:
-    """Sample an index from the distribution ``pmf``, given a uniform number u in [0, 1). Probabilities are
-    accumulated from the last index down, so with two outcomes the result is 1 if u < pmf[1].
+    """Sample an index from the distribution ``pmf``, given a uniform number u in [0, 1).
+
+    Probabilities are accumulated from the last index down, so with two outcomes the result is 1 if u <
+    pmf[1].
     """
     above = 0.0
     for outcome in reversed(range(len(pmf))):

@@ -41,7 +41,9 @@ class ExplicitGame(Environment):
     mechanism = "dynamic-game"
 
     def rules(self, environment: Any) -> Rules:
-        """Return the public description of the game, in the form that ``rules.of`` reads."""
+        """Return the public description of the game, from which each agent builds its ``TypedGame`` (see
+        ``rules.of``).
+        """
         players = {
             i: player.model_dump(mode="json", exclude={"type"}, exclude_none=True)
             for i, player in sorted(environment.players.items())
@@ -89,7 +91,7 @@ class ExplicitGame(Environment):
         return "[environment.players]  private: the initial type", kind
 
     def legend(self, game: Game) -> Legend:
-        """Return a legend that marks each agent as a player or a relay."""
+        """Return a legend that says whether each agent plays the game or only forwards messages."""
         from vicinal.interface.legend import Legend
 
         others = "relay"
@@ -162,8 +164,10 @@ class ContributionGame(ExplicitGame):
 
 
 def _mechanism(spec: Scenario) -> dict[str, Any]:
-    """Return the scenario's [mechanism] section with ``unexpected`` filled in. That key selects the belief
-    update after an action of probability 0, and its default depends on the game.
+    """Return the scenario's [mechanism] section, with the default for ``mechanism.unexpected`` filled in.
+
+    That key selects how beliefs are updated after an action of probability 0. Its default depends on the
+    game.
     """
     if not isinstance(spec.mechanism, DynamicMechanism):
         return {}

@@ -27,13 +27,15 @@ if TYPE_CHECKING:
 # The minimum distance of a mixed strategy's probabilities from 0 and 1. Without this margin, the search could
 # accept a false equilibrium that relies on an extremely rare action to reveal a player's type.
 EDGE = 1e-9
-# If only one mixing probability is unknown, these trial values bracket the points at which the player is
-# indifferent between its two actions.
+# Trial probabilities for a player that randomises between two actions. If this is the only unknown, the
+# solver scans these values to bracket the probabilities at which both actions pay the same.
 NODES = np.concatenate([[EDGE], np.arange(1, 32) / 32.0, [1.0 - EDGE]])
-# Newton's method is used if several mixing probabilities are unknown. STEPS limits its iterations. STARTS
-# lists the possible numbers of starting points per unknown; the largest that fits within EFFORT is used.
+# Settings for Newton's method, which solves for mixed strategies with several unknown probabilities. STEPS is
+# the iteration limit. STARTS lists options for the number of starting points per unknown; the solver takes
+# the largest that needs at most EFFORT runs in total.
 STEPS, STARTS = 24, (4, 3, 2, 1)
-# A run of Newton's method stops if its error does not halve in PATIENCE steps, or falls below CLOSE.
+# Newton's method gives up if its error does not halve within PATIENCE steps. It has converged once the error
+# is below CLOSE.
 PATIENCE, CLOSE = 4, 1e-13
 # The finite-difference step for derivatives.
 SHIFT = 1e-7
@@ -42,8 +44,9 @@ SHIFT = 1e-7
 EFFORT = 12_000
 # The maximum number of action probabilities in one batch of candidate strategies, to limit memory use.
 AT_ONCE = 400_000
-# Where no equilibrium is found, the search is repeated with other assumptions about what players infer from
-# an unexpected action. One batch tries at most _COMBINATIONS such assumptions, at _RETRIED public beliefs.
+# Batch limits for retrying a failed equilibrium search. A retry changes the assumption about what players
+# infer from an unexpected action. One batch covers at most _COMBINATIONS assumptions and _RETRIED public
+# beliefs.
 _COMBINATIONS, _RETRIED = 200, 12
 
 
@@ -91,8 +94,8 @@ class Slots:
         return [rules[g] for g in self.groups]
 
     def judged(self, pi: Sequence[Array], flat: Array) -> Array:
-        """Return the regret of the strategies ``flat`` at each belief: the largest gain that any type of any
-        player can get by switching to another action.
+        """Return how far the given strategies are from an equilibrium at each belief. The measure is regret:
+        the most that any type of any player can gain by switching to another action.
         """
         gamma = self.split(flat)
         worth = self.outlook.worth(pi, gamma, self.first)
@@ -131,8 +134,11 @@ def equilibrium(
 def _search_trembles(
     found: StageEquilibria, slots: Slots, pi: Sequence[Array], left: Index, tolerance: float
 ) -> bool:
-    """Search again at the beliefs with indices ``left``, trying other belief updates after actions of
-    probability 0. Store the equilibria in ``found``, and return whether every belief now has one.
+    """Retry a failed equilibrium search with other assumptions about what players infer from an action of
+    probability 0.
+
+    ``left`` holds the indices of the unsolved beliefs. Store the equilibria in ``found``, and return whether
+    every belief now has one.
     """
     stage = TremblingStage(*(getattr(slots.outlook, field.name) for field in fields(slots.outlook)))
     for options in list_weights([stage.game.types[i] for i in slots.first]):
@@ -184,8 +190,8 @@ def _search(
                 left = np.flatnonzero(found.residual > tolerance)
         starts = _starts(m, len(each) * max(1, left.size))
         if not starts:
-            # Give up on the remaining beliefs. No equilibrium with fewer mixed actions was found for them,
-            # and searching with more is too expensive.
+            # Give up on the beliefs that still have no equilibrium. The untried strategies randomise over so
+            # many actions that searching them is too expensive.
             break
         several = 1 if m == 0 else len(NODES) if m == 1 else starts**m
         step = max(1, AT_ONCE // max(1, slots.starts[-1] * left.size * several))
@@ -199,8 +205,10 @@ def _search(
 
 
 def _starts(m: int, pairs: int) -> int:
-    """Return how many starting points Newton's method gets for each of ``m`` unknown probabilities, when it
-    must solve ``pairs`` systems. Return 0 if even one point would exceed the limit ``EFFORT``.
+    """Return how many starting points per unknown Newton's method can afford.
+
+    It must solve ``pairs`` systems with ``m`` unknown probabilities each, in at most ``EFFORT`` runs. Return
+    0 if even one starting point is too many.
     """
     return 1 if m < 2 else next((s for s in STARTS if pairs * s**m <= EFFORT), 0)
 
@@ -216,8 +224,10 @@ def _try(
     m: int,
     starts: int,
 ) -> None:
-    """Search for equilibria at the beliefs with indices ``left``, and store them in ``found``. ``some``
-    selects the supports to try, that is, which actions each type may play.
+    """Search one batch of supports for equilibria. A support says which actions each type may play.
+
+    ``some`` holds the indices of the supports, and ``left`` those of the unsolved beliefs. The results are
+    stored in ``found``.
     """
     rows = np.repeat(np.arange(left.size), some.size)
     which = np.tile(some, left.size)
@@ -247,17 +257,19 @@ def _keep(
     tolerance: float,
     m: int,
 ) -> None:
-    """Update ``found`` with one candidate strategy per belief, if it lowers the regret. Choose the first
-    candidate that is an equilibrium or, if none is, the one with the least regret.
+    """Store the best candidate strategy for each belief in ``found``, unless the stored one has no more
+    regret.
+
+    The best candidate is the first that is an equilibrium or, if none is, the one with the least regret.
     """
     flat = each.filled(which, free)
     residual = slots.judged([p[:, left[rows]] for p in pi], flat)
-    # With three or more actions, the probabilities solved for may sum to more than 1, which leaves a negative
-    # one for the remaining action. Reject those candidates.
+    # Reject candidate strategies with a negative probability. These can arise with three or more actions,
+    # because one action's probability is computed as 1 minus the sum of the others.
     residual = np.where(np.isfinite(residual) & (flat.min(axis=0) >= 0.0), residual, np.inf)
     good = residual <= tolerance
-    # Sort equilibria by the index of their support and then by their probabilities. Sort the other candidates
-    # by regret.
+    # Rank the candidate strategies deterministically. Equilibria come first, ordered by their set of played
+    # actions and then by their probabilities. The other candidates follow in order of regret.
     keys = [
         *(np.where(good, free[v].round(9), 0.0) for v in reversed(range(m))),
         np.where(good, which, residual),
@@ -272,7 +284,8 @@ def _keep(
 
 
 def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """Return the payoff differences between the actions that each type mixes. All are 0 in an equilibrium.
+    """Return how far each type is from being indifferent between the actions that it randomises over. These
+    payoff differences are all 0 in an equilibrium.
 
     The result has the shape (unknowns, candidates). Each unknown in ``free`` shifts probability between two
     actions, whose payoffs are compared.
@@ -354,8 +367,10 @@ def _newton(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, fre
 
 
 def _slopes(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, z: Array) -> tuple[Array, Array]:
-    """Return the payoff differences between mixed actions (unknowns, candidates), and their finite-difference
-    Jacobian with respect to the mixing probabilities ``z``.
+    """Return the residuals and the Jacobian for one Newton step towards a mixed equilibrium.
+
+    The residuals are the payoff differences between the actions that a type mixes, shaped (unknowns,
+    candidates). The Jacobian uses finite differences in the mixing probabilities ``z``.
     """
     m, many = z.shape
     away = np.where(z < 0.5, SHIFT, -SHIFT)

@@ -67,8 +67,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     book = solver(game.rules, players).book()
     verdict, terms = book.verify(), book.terms
     if not _well_formed(first, typed, terms.stages):
-        # Evaluate a replay in place of the malformed result. The run still fails, because `misreported` lists
-        # the differences.
+        # The agent's result is malformed, so compute the statistics from a central replay of the game. The
+        # run still fails its checks, because the differences from the replay are recorded in `misreported`.
         first = replay(game)
     actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]

@@ -26,10 +26,11 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# How often, by default, the solver of a finite game may add reachable beliefs to its grid and solve again.
+# The default limit on grid refinements in a finite game. In each refinement, the solver adds the beliefs that
+# play can reach to its grid of beliefs, and solves the game again.
 REFINED = 10
-# The maximum number of ways to choose which actions each type plays. The solver enumerates these choices, so
-# the limit bounds its memory and time.
+# The maximum number of supports in a game. A support says which actions each type plays. The solver
+# enumerates all supports, so this limit bounds its memory and time.
 MOST_PATTERNS = 100_000
 # The maximum size of a game, measured as the number of pure strategy profiles times the number of beliefs on
 # the grid. Within this limit, solving one stage takes seconds.
@@ -49,8 +50,9 @@ class DynamicGame(Mechanism):
     section: ClassVar[type[Section]] = DynamicMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
-    # Remove an agent from the game only if it announces its departure. A silent agent may return, and
-    # restarting the game would then reuse a commitment and reveal a player's first action.
+    # Remove an agent only if it announces its departure, not if it falls silent. A silent agent may return
+    # and restart the game. Players would then reuse commitments that they had already opened, which would
+    # reveal their first actions.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"
@@ -82,8 +84,10 @@ class DynamicGame(Mechanism):
         }
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Refuse a game that is too large to solve in reasonable time. Also refuse the belief update
-        ``intuitive2`` unless every player has two constant types and two actions.
+        """Refuse a game that is too large to solve in reasonable time, or unsuited to the chosen belief
+        update.
+
+        The update ``intuitive2`` requires every player to have two constant types and two actions.
         """
         rules = self.rules(spec)
         game = rules["game"]

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
     Index = NDArray[np.int64]
 
-# The order in which the solver tries the actions, for each type of each group of symmetric players.
+# The order in which the equilibrium search tries actions. There is one tuple of actions per player type, and
+# symmetric players share their tuples.
 Tried = tuple[tuple[int, ...], ...]
 
 

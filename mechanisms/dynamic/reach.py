@@ -60,7 +60,8 @@ class ReachableBeliefs:
 
     @property
     def beliefs(self) -> list[Beliefs]:
-        """The reachable beliefs whose expected payoffs are needed.
+        """The public beliefs that play can reach and from which the game continues. The solver needs expected
+        payoffs at these beliefs.
 
         These are the beliefs before each stage and, in an endless game, also those after the last stage
         enumerated.
@@ -184,8 +185,10 @@ def reach(book: PolicyBook) -> ReachableBeliefs | None:
 
 
 def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
-    """Interpolate the expected payoffs from ``stage`` to the end of the game. The result has one row per
-    belief and one column for each type of each player.
+    """Return the expected payoffs from ``stage`` onwards at the given beliefs, interpolated from the solver's
+    grid.
+
+    The result has one row per belief, and one column for each type of each player.
     """
     table = book.ahead(stage - 1)
     if table is None:
@@ -195,7 +198,10 @@ def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
 
 
 def played(q: Array, gamma: Array, x: int, stage: int) -> float:
-    """Return type x's expected payoff under the equilibrium strategy ``gamma``, given action values ``q``."""
+    """Return the expected payoff of a player of type ``x`` that follows the equilibrium strategy.
+
+    ``gamma`` holds each type's action probabilities, and ``q`` holds each action's expected payoff.
+    """
     return float(q @ gamma[x])
 
 

@@ -33,8 +33,9 @@ class PolicyTable:
 
 
 def split(game: TypedGame, theta: Array) -> list[Array]:
-    """Split the action probabilities ``theta``, which have one row per belief, into one array (types,
-    actions, beliefs) per player.
+    """Split a matrix of all players' action probabilities into one array per player.
+
+    ``theta`` has one row per belief. Each result has the shape (types, actions, beliefs).
     """
     found, start = [], 0
     for k, a in zip(game.types, game.actions, strict=True):
@@ -51,8 +52,10 @@ def joined(parts: Sequence[Array]) -> Array:
 
 
 def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Array, Array]:
-    """Evaluate the action probabilities ``theta`` at each belief. Return the expected payoffs (beliefs, types
-    of all players) and the largest regret of any type (beliefs,).
+    """Return the expected payoffs and the largest regret at each belief, if the players use the action
+    probabilities ``theta``.
+
+    The payoffs have the shape (beliefs, types of all players), and the regrets (beliefs,).
     """
     game = outlook.game
     gamma = split(game, theta)
@@ -78,8 +81,9 @@ class Sweep:
         where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
         self.order = np.argsort(where, axis=0, kind="stable") if game.alike else None
         ordered = np.sort(where, axis=0) if game.alike else where
-        # In a symmetric game, grid points that differ only in the order of the players share one solution, so
-        # map each point to the one with sorted beliefs. In other games, map each point to itself.
+        # Avoid solving equivalent beliefs twice. In a symmetric game, permuting the players gives an
+        # equivalent grid point, so the point with sorted beliefs represents them all. In other games, each
+        # point represents itself.
         self.source = sum(ordered[j] * grid.strides[j] for j in range(len(where)))
         classes: dict[tuple[int, ...], list[int]] = {}
         for point in np.unique(self.source).tolist():

@@ -39,8 +39,8 @@ class Simplex:
     place: Index
 
     def between(self, belief: Array) -> tuple[list[Index], list[Array]]:
-        """Return the grid points at the corners of the cell around each belief, and their interpolation
-        weights. A cell has as many corners as the player has types.
+        """Return the grid points that surround each belief, and their interpolation weights. A belief over n
+        types is interpolated from n points.
 
         Args:
             belief: (types, batch).
@@ -53,8 +53,8 @@ class Simplex:
             low = np.minimum(np.searchsorted(known, belief[0], side="right") - 1, len(known) - 2)
             part = (belief[0] - known[low]) / (known[low + 1] - known[low])
             return [low, low + 1], [1.0 - part, part]
-        # Use cumulative probabilities as coordinates. They are ascending, and in these coordinates the grid
-        # is simple to triangulate.
+        # Convert each belief to cumulative probabilities, which form an ascending sequence. In these
+        # coordinates the grid is simple to triangulate for interpolation.
         high = [self.steps * belief[0]]
         for k in range(1, types - 1):
             high.append(high[-1] + self.steps * belief[k])
@@ -65,8 +65,9 @@ class Simplex:
         code = np.zeros(many, np.int64)
         for k in range(types - 1):
             code += low[k].astype(np.int64) * int(radix[k])
-        # Visit the cell's corners by rounding up one coordinate at a time, largest fractional part first. In
-        # a tie take the later coordinate first, so that the cumulative probabilities stay ascending.
+        # Find the grid points that surround the belief. Start with all its cumulative probabilities rounded
+        # down, then round them up one at a time, largest fractional part first. In a tie take the later one
+        # first, so that the sequence stays ascending.
         order = types - 2 - np.argsort(-rest[::-1], axis=0, kind="stable")
         falling = np.take_along_axis(rest, order, axis=0)
         places, weights, above = [self.place[code]], [1.0 - falling[0]], code
@@ -87,8 +88,9 @@ def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
         first = sorted({*(k / steps for k in range(steps + 1)), *more})
         return Simplex(steps, np.array([(p, 1.0 - p) for p in first]), np.zeros(0, np.int64))
     radix = (steps + 1) ** np.arange(types - 1)
-    # Build a lookup table from a point's integer code to its index in the grid. Unused codes map to index 0,
-    # which is harmless because their interpolation weight is always 0.
+    # Encode each grid point's coordinates as one integer, and build a table from that integer to the point's
+    # index. Integers that encode no point map to index 0, which is harmless because their interpolation
+    # weight is always 0.
     place = np.zeros((steps + 1) ** (types - 1), np.int64)
     points: list[list[float]] = []
     for sums in itertools.combinations_with_replacement(range(steps + 1), types - 1):

@@ -27,9 +27,10 @@ if TYPE_CHECKING:
 # The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
 # fraction of the largest reward.
 STILL = 1e-8
-# When to speed up the solution of an infinite-horizon game by extrapolating its payoffs: after PATIENCE
-# iterations, if their relative change is at most SLOW. Extrapolation works because the payoffs converge at
-# the rate of the discount factor once the set of actions played stops changing.
+# The solver speeds up an infinite-horizon game by extrapolating the payoffs to their limit. It first waits
+# for PATIENCE iterations, and for the relative change per iteration to fall to SLOW. Extrapolation works
+# because, once the set of played actions is stable, each change is about the previous one times the discount
+# factor.
 PATIENCE, SLOW = 20, 0.1
 # An action whose probability is within this distance of 0 or 1 counts as never or always played.
 PURE = 1e-6
@@ -95,7 +96,8 @@ def _solver(text: str, agents: tuple[AgentId, ...]) -> Solver:
 
 
 def _solving(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, None, PolicyBook]:
-    """Solve the game, add the reachable beliefs to the grid, and repeat until all of them are on it.
+    """Solve the game on a grid of beliefs. Add the beliefs that play can reach to the grid, and solve again
+    until none is missing.
 
     Values then need no interpolation, even after a deviation. If a refined grid has a point without an
     equilibrium, the previous solution is returned.
@@ -151,8 +153,8 @@ def _endless(
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
         if settled and since >= patience and change <= SLOW * terms.scale(game):
-            # If the payoffs' change per iteration has not halved since the previous extrapolation, wait twice
-            # as long before the next one.
+            # Back off if extrapolating the payoffs does not speed up convergence. Unless the change per
+            # iteration has halved since the previous extrapolation, wait twice as long before the next one.
             patience = 2 * patience if change > 0.5 * carried else patience
             ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0
     return [table]

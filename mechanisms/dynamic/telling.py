@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.solver import Solver
     from vicinal.node.protocol.part import AgentId
 
-# A round number that no run reaches. It stands for an unknown final round, and bounds received counters.
+# A round number that no run reaches. Agents use it as the broadcast's final round until they learn the real
+# one, and as the upper limit when validating counters in messages.
 NEVER = 2**62
 # The maximum number of points that a message may add to the grid of beliefs about one player.
 MOST = 2000

@@ -96,8 +96,9 @@ def buying(
 
 
 def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
-    """Return the amount of the good that this agent requested on top of its share, and its net payment for
-    that amount. Each agent's payment is divided equally among the other agents.
+    """Return the extra amount of the good that this agent requested, and its net payment for extras.
+
+    The amount comes on top of its share. Each agent's payment is divided equally among the other agents.
     """
     setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}

@@ -146,8 +146,10 @@ def _price(excess: Callable[[float], float], dearest: float, enough: float) -> f
 
 
 def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
-    """Return each type's share for linear valuations, in closed form. Types are served from the highest down,
-    until the next type's share would not be positive.
+    """Return each type's share for linear valuations, in closed form.
+
+    Types receive shares in descending order. The first type whose share would not be positive gets nothing,
+    as do all lower types.
     """
     types, eps, capacity = setting.types, setting.eps, setting.capacity
     there = [k for k in reversed(range(len(types))) if counts[k]]
@@ -165,8 +167,8 @@ def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ..
 
 
 def _share(setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
-    """Return the share of an agent of type ``kind`` if only that type and those in ``served`` divide the
-    capacity.
+    """Return the share of an agent of type ``kind``, assuming that the good goes only to agents of that type
+    and of the types in ``served``.
     """
     types, eps = setting.types, setting.eps
     among = [*dict.fromkeys((*served, kind))]

@@ -1,4 +1,5 @@
-"""Budget-balanced taxes that make truthful reporting the unique equilibrium, without extra messages.
+"""Budget-balanced taxes that make truthful reporting the unique equilibrium. Agents need to report nothing
+but their types.
 
 The agents are ordered. Truth is a dominant strategy for the first. For each later agent, truth is optimal in
 expectation over the earlier, truthful agents, regardless of the later agents' reports. Iterated elimination

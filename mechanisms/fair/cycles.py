@@ -13,13 +13,15 @@ if TYPE_CHECKING:
 
 
 def room(bounds: Sequence[Sequence[float]]) -> float:
-    """Return the largest margin by which taxes can satisfy all ``bounds``. ``bounds[k][j]`` is an upper bound
-    on the tax of type k minus the tax of type j.
+    """Return the largest slack that taxes can leave in all incentive constraints at once. The constraints are
+    ``tax[k] - tax[j] <= bounds[k][j]`` for every two types k and j.
 
     This is the minimum cycle mean, found by Karp's algorithm. It is negative if the bounds are infeasible.
     """
     n = len(bounds)
-    lengths = [[0.0] * n]  # lengths[m][k]: the shortest walk of m steps that ends at k
+    # Treat the types as nodes of a graph whose edge lengths are `bounds`. lengths[m][k] is the length of the
+    # shortest walk with m edges that ends at type k.
+    lengths = [[0.0] * n]
     for _ in range(n):
         last = lengths[-1]
         lengths.append([min(last[j] + bounds[k][j] for j in range(n) if j != k) for k in range(n)])
@@ -27,8 +29,8 @@ def room(bounds: Sequence[Sequence[float]]) -> float:
 
 
 def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
-    """Return a tax for each type, such that all tax differences stay at least ``less`` below their
-    ``bounds``.
+    """Return a tax for each type, such that ``tax[k] - tax[j] <= bounds[k][j] - less`` for every two types k
+    and j.
 
     The taxes are found by shortest paths, and shifted so that the largest is 0.
     """
@@ -40,8 +42,8 @@ def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
 
 
 def slack(bounds: Sequence[Sequence[float]], paid: Sequence[float]) -> float:
-    """Return the smallest margin by which the taxes ``paid`` satisfy ``bounds``. ``bounds[k][j]`` is an upper
-    bound on the tax of type k minus the tax of type j.
+    """Return the slack of the tightest incentive constraint under the taxes ``paid``. The constraints are
+    ``paid[k] - paid[j] <= bounds[k][j]`` for every two types k and j.
     """
     n = len(bounds)
     return min(

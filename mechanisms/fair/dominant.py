@@ -15,8 +15,8 @@ from vicinal.mechanisms.fair.valuations import slope, value
 LOW, HIGH = 0, 1
 # The relative rounding error allowed when checking that no type gains by misreporting.
 ROUNDING = 1e-12
-# The number of values of the fairness parameter eps that `largest_eps` scans before it bisects. The scan
-# finds the first value at which no taxes make truthful reporting optimal.
+# The number of trial values in the search for the largest usable fairness parameter eps. The search scans
+# them until no taxes can keep agents truthful, and then bisects.
 STEPS = 64
 
 
@@ -44,8 +44,8 @@ class Choice:
 
     @property
     def room(self) -> float:
-        """The gap between the largest and the smallest extra tax for reporting the high type that keep both
-        types truthful.
+        """The width of the range of surcharges that keep both types truthful. The surcharge is the extra tax
+        for reporting the high type.
 
         The gap (Delta) is negative if there is no such tax.
         """
@@ -77,8 +77,8 @@ class Choice:
 
 
 def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
-    """Return an agent's share and its value for each type that the agent could report, when ``high`` of the
-    other agents report the high type.
+    """Return what an agent would get by reporting the low or the high type: its share, and the value of that
+    share. ``high`` is the number of other agents that report the high type.
 
     Raises:
         ValueError: unless there are two types.

@@ -39,14 +39,17 @@ class Types(Environment):
     match_names = later("vicinal.mechanisms.fair._from_utilities:match_types")
 
     def why_indivisible(self, game: Game) -> str | None:
-        """Return why the capacity cannot be divided among the parts of a split network, or None if it can.
-        The ``grid`` valuation has no capacity to divide.
+        """Return an explanation if the good's capacity cannot be divided among network partitions, and None
+        otherwise.
+
+        Scenarios with the ``grid`` valuation have no capacity to divide.
         """
         return 'valuation = "grid" has no capacity' if game.rules["valuation"] == "grid" else None
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
-        """Return the total share of the agents in ``results`` and the good's capacity. Return an empty dict
-        for the ``grid`` valuation, which has no capacity.
+        """Return how much of the good the agents in ``results`` receive in total, and its capacity.
+
+        Return an empty dict for the electricity model (valuation ``grid``), which has no capacity.
         """
         used = sum(result["allocation"][0] for result in results.values())
         return {} if game.rules["valuation"] == "grid" else {"the good": (used, game.rules["capacity"])}

@@ -20,8 +20,9 @@ NAMES = {(0, 1): "the truth", (0, 0): "all say low", (1, 1): "all say high", (1,
 
 
 def equilibria(tax: float, most: float, steps: int, types: tuple[float, float] = (1.0, 2.0)) -> list[str]:
-    """Find all pure Bayesian equilibria, and return a label for each distinct way in which the agents report
-    their types in them, such as "all say high".
+    """Find all pure Bayesian equilibria, and describe how the agents report their types in them.
+
+    Each distinct way of reporting gets one label, such as "all say high".
 
     Args:
         tax: the payment from the high reporter to the low one.

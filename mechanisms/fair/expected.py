@@ -69,8 +69,8 @@ def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 @functools.lru_cache(maxsize=64)
 def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float) -> tuple[float, ...]:
-    """Return the smallest non-negative taxes for the low and the high type that keep both truthful and, in
-    expectation, cover the supply cost plus ``margin``.
+    """Return the smallest non-negative taxes that keep both the low and the high type truthful. The expected
+    revenue must also cover the supply cost plus ``margin``.
 
     They do not depend on the other agents' reports.
 

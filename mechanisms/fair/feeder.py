@@ -88,8 +88,10 @@ def halves(values: Iterable[float]) -> tuple[float, float, float]:
 
 
 def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
-    """Calibrate the quadratic supply cost. Return the cost coefficient at which it is optimal to supply the
-    fraction ``part`` of what the loads would consume for free.
+    """Choose the coefficient of the quadratic supply cost so that electricity is scarce.
+
+    With this coefficient, the optimal supply is the fraction ``part`` of what the loads would consume at
+    price 0.
     """
     wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)

@@ -23,16 +23,16 @@ def joined(counts: Counts, kind: int) -> Counts:
 
 
 def expected(beliefs: Beliefs, agents: int, kind: int, of: Callable[[Counts], float]) -> float:
-    """Return the expectation of ``of(counts)`` for an agent of type ``kind``, where ``counts`` is the number
-    of other agents of each type.
+    """Return the expected value of the function ``of``, as seen by an agent of type ``kind``. The function
+    takes the number of other agents of each type.
     """
     return math.fsum(p * of(n) for n, p in others(beliefs, agents, kind).items())
 
 
 @functools.lru_cache(maxsize=64)
 def gains(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[tuple[float, ...], ...]:
-    """Return a matrix whose entry [k][j] is the expected gain, before taxes, of an agent of type k from
-    reporting k instead of j.
+    """Return the expected advantage of truthful reporting, before taxes. Entry [k][j] is how much better off
+    an agent of type k is by reporting k instead of j.
     """
     numbers = range(len(setting.types))
 

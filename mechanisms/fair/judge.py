@@ -36,7 +36,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Counts
     from vicinal.runner.judge.result import Result
 
-# The tolerance for rounding, relative to the largest possible share or to the value of a share.
+# The relative rounding error that the checks allow. For amounts of the good it is relative to the largest
+# possible share, and for money to the value of a share.
 EXACT = 1e-9
 _PRESCRIBED = "prescribed-shares"
 
@@ -239,7 +240,7 @@ def _not_promised(name: str, number: float | None, text: str, why: str, value: s
 
 
 def _efficiency(found: Result) -> Check:
-    """Compare welfare with the optimum. The check's number is the fraction of the optimum that is lost."""
+    """Return a check that reports what fraction of the optimal welfare the run lost."""
     best = found.benchmark_welfare
     why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
     if best is None:

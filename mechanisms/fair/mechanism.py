@@ -179,7 +179,9 @@ class PeakPrice(FairSharingMechanism):
     says = ""
 
     def check(self, spec: Scenario) -> None:
-        """Check that the valuation is ``grid``, the only one with a supplier."""
+        """Check that the scenario uses the electricity model (valuation ``grid``). No other model has a
+        supplier to post a price.
+        """
         if spec.environment.valuation != "grid":
             expected = f'"grid", because mechanism.name = "{self.name}"'
             got = f'got "{spec.environment.valuation}"'

@@ -28,23 +28,24 @@ EXACT = 1e-9
 
 
 def held_back(setting: SharingProblem, agents: int, most: float) -> SharingProblem:
-    """Return the problem with a lower capacity and a higher minimum share. The reserve lets every agent
-    change its share by up to ``most``.
+    """Return the sharing problem with enough in reserve for every agent to adjust its share by up to
+    ``most``. The new problem has a lower capacity and a higher minimum share.
     """
     capacity = setting.capacity if setting.form == "grid" else setting.capacity - agents * most
     return replace(setting, capacity=capacity, minimum=setting.minimum + most)
 
 
 def price(setting: SharingProblem, share: float, kind: int) -> float:
-    """Return the unit price of the good that an agent buys on top of its share. The price is the marginal
-    value of that share to the reported type ``kind``.
+    """Return the unit price at which an agent can buy more of the good than its share.
+
+    The price is the agent's marginal value at that share, according to its reported type ``kind``.
     """
     return slope(setting.form, share, setting.types[kind])
 
 
 def extra(setting: SharingProblem, share: float, kind: int, nudge: float, most: float) -> float:
-    """Return what an agent pays for receiving ``nudge`` on top of its share. If ``abs(nudge)`` reaches
-    ``most``, the payment is a prohibitive penalty.
+    """Return what an agent pays for changing its share by the amount ``nudge``. A change of ``most`` or more,
+    in either direction, costs a prohibitive penalty.
     """
     if abs(nudge) >= most:
         return 10.0 * PARABOLAS[setting.form].highest(setting.types[-1])
@@ -68,8 +69,10 @@ def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: flo
 
 
 def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
-    """Return how much an agent of type ``true`` that reports ``said`` can expect to gain by requesting a
-    change to its share. The result is the supremum over all changes smaller than ``most``.
+    """Return the most that an agent can expect to gain by requesting a change to its share.
+
+    The agent has type ``true`` and reports ``said``. The result is the supremum over all changes smaller than
+    ``most``.
 
     Return infinity unless the gain increases all the way to the bound, for all reports of the others.
     """
@@ -100,11 +103,14 @@ def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, sai
 
 @functools.lru_cache(maxsize=16)
 def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return how large a change to their shares agents may be allowed to request, with truthful reporting as
-    the unique equilibrium. Return 0 if no limit on these requests makes the equilibrium unique.
+    """Return the largest change to its share that an agent may be allowed to request.
+
+    Truthful reporting must remain the unique equilibrium. Return 0 if no limit on the requests achieves that.
     """
     if setting.form == "linear":
-        return 0.0  # nudges rule out misreports only if marginal values vary with the amount
+        # Letting agents adjust their shares rules out misreports only if marginal values vary with the
+        # amount. With linear valuations they are constant.
+        return 0.0
     low, high = 0.0, setting.capacity / agents if setting.form != "grid" else setting.types[-1]
     while high - low > EXACT * high:
         middle = 0.5 * (low + high)

@@ -48,8 +48,9 @@ def _parabola(buyers: Sequence[tuple[float, float]], cost: float, agents: int) -
     """
     some = math.fsum(p for p, _ in buyers)
     mean = math.fsum(p * theta for p, theta in buyers)
-    # Expand the expected profit in powers of the price q. A buyer of type theta demands x = 2 (theta - q), so
-    # E[x] = 2 (`mean` - `some` q) and E[x^2] = 4 (constant - 2 `mean` q + `some` q^2).
+    # Expand the expected profit in powers of the price q. A buyer of type theta demands x = 2 (theta - q).
+    # `some` is the probability that a household buys, and `mean` sums probability * theta over the buying
+    # types. So E[x] = 2 (mean - some q) and E[x^2] = 4 (constant - 2 mean q + some q^2).
     square = -2.0 * agents * some - 4.0 * cost * agents * (some + (agents - 1) * some * some)
     line = 2.0 * agents * mean + 8.0 * cost * agents * (mean + (agents - 1) * some * mean)
     return square, line

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# The maximum number of type combinations for which the prior is tested against condition (B) of Sinha's
-# thesis. The time of that test, `Profiles.identified`, is quadratic in this number.
+# Test whether the prior guarantees budget-balanced taxes only if the game has at most this many type
+# combinations. The test (`Profiles.identified`, condition (B) of Sinha's thesis) takes quadratic time.
 MOST_PROFILES = 1024
 
 
@@ -53,9 +53,10 @@ def dominant(game: Game) -> Precheck:
 
 
 def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
-    """Refuse the run unless taxes can make truthful reporting optimal in expectation, and report the smallest
-    expected loss from a misreport. If ``thorough``, also evaluate the sufficient conditions for
-    budget-balanced taxes.
+    """Refuse the run unless taxes can make truthful reporting optimal in expectation.
+
+    Report the smallest expected loss from a misreport. If ``thorough`` is true, also evaluate the sufficient
+    conditions for budget-balanced taxes.
 
     The conditions are not necessary, so feasibility is decided by constructing the taxes.
     """

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# Agents compare shares and taxes in steps of 1 / GRAIN, to ignore numerical noise from solvers.
+# Agents round shares and taxes to a resolution of 1 / GRAIN before comparing them, to ignore numerical noise
+# from solvers.
 GRAIN = 1e6
 
 

@@ -21,14 +21,16 @@ if TYPE_CHECKING:
 Table = tuple[float, ...]
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCED = 1e-9
-# SOLVED is the solver's accuracy. ENOUGH is a sufficient deterrent: the solver does not try to make a
-# misreport cost more than this in expectation. Both are relative to the largest value of a share.
+# SOLVED is the accuracy of the linear-programming solver. ENOUGH is the expected loss that suffices to deter
+# a misreport, so the solver aims no higher. Both are fractions of the most that a share can be worth.
 SOLVED, ENOUGH = 1e-6, 0.1
 
 
 @functools.lru_cache(maxsize=16)
 def places(types: int, agents: int) -> Mapping[tuple[Counts, int], int]:
-    """Map each pair (number of agents of each type, one agent's type) to its index in the flat tax table."""
+    """Return the index of each entry in the flat tax table. An entry's key is (number of agents of each type,
+    type of the paying agent).
+    """
     every = [(n, k) for n in drawn((1.0,) * types, agents) for k in range(types) if n[k]]
     return {key: at for at, key in enumerate(every)}
 
@@ -56,8 +58,10 @@ def limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
-    """Return taxes that sum to zero and maximise the smallest expected loss from misreporting a type, up to
-    the cap ``ENOUGH``. Among such taxes, choose the smallest in magnitude.
+    """Return budget-balanced taxes that best deter agents from misreporting their types.
+
+    The taxes maximise the smallest expected loss from a misreport, up to the cap ``ENOUGH``. Among such
+    taxes, the smallest in magnitude are chosen.
 
     Without the cap, the taxes would be maximal bets on the other agents' reports.
 

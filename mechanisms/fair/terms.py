@@ -119,7 +119,8 @@ def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) 
     beliefs, agents = beliefs_of(rules), sum(counts)
     setting = shared_setting(rules, agents)
     if rules["taxes"] == "unique":
-        # These taxes differ between agents of one type, so callers look them up in the tax table instead.
+        # Return placeholders. With `taxes = "unique"`, agents of the same type pay different taxes, so
+        # callers look up each agent's tax in the tax table.
         return (0.0,) * len(counts)
     if not beliefs.independent:
         return tables.taxes_of(table, counts)

@@ -40,8 +40,9 @@ def _replay_bids(game: Game) -> list[list[float]]:
 
 
 class FixedBidMisreports(_Misreports):
-    """A deviation model in which one agent misreports its input and the others keep their bids. The deviator
-    mixes two constant bids so that it just spends its budget.
+    """A deviation model in which one agent misreports its input and the others keep their bids.
+
+    The deviating agent randomises between two constant bids, with probabilities that just use up its budget.
     """
 
     @staticmethod

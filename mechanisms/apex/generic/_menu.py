@@ -53,8 +53,8 @@ class OptimiserMenu:
         self.index = list(inputs).index(agent)
         self._low, self._factor = read_range(problem, self._own)
         self._factors = np.array([read_range(problem, own)[1] for own in inputs.values()])
-        # For each round, keep the objective with this agent's bid set to 0, and the maximum of that
-        # objective.
+        # VCG charges depend on the best outcome without this agent. For each round, cache the objective
+        # function without this agent's bid, and its maximum.
         self._others: list[tuple[ApexObjective[Any], float]] = []
         self._objectives: list[ApexObjective[Any]] = []
         self.outcomes: list[Vector] = []
@@ -79,8 +79,10 @@ class OptimiserMenu:
         return scaled
 
     def price(self, round_: int, outcome: Vector, bid: float) -> float:
-        """Return the agent's VCG charge for ``outcome``: how far the objective without this agent falls below
-        its maximum (Algorithm 1 of the APEX paper).
+        """Return the agent's VCG charge: the loss that ``outcome`` imposes on everyone else.
+
+        The loss is how far the objective without this agent falls below its maximum (Algorithm 1 of the APEX
+        paper).
         """
         while len(self._others) <= round_:
             without = self._with_bid(len(self._others), 0.0)
@@ -106,8 +108,8 @@ class OptimiserMenu:
         normals = np.asarray(problem.constraints(x), float).reshape(-1, x.size)
         if not all(np.isfinite(array).all() for array in (gradient, hessian, normals)):
             raise ValueError("gradient(), hessian() or constraints() returned a number that is not finite")
-        # Scale the Hessian's diagonal to 1, because barrier terms have enormous curvature near the boundary
-        # of the feasible set.
+        # Rescale the variables so that the Hessian's diagonal entries have magnitude 1. Otherwise a barrier
+        # term in the objective makes the Hessian ill-conditioned near the boundary of the feasible set.
         scale = 1.0 / np.sqrt(np.where(hessian.diagonal() < 0.0, -hessian.diagonal(), 1.0))
         tangent = np.diag(scale)
         if normals.size:

@@ -115,8 +115,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         terms = BiddingRules(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
-        # A charge never exceeds its bid, so the token budget can take the bid itself as the worst-case
-        # charge.
+        # To prevent overspending, the token account needs the most that a bid can cost. Here that is the bid
+        # itself, so pass `float` as the identity function.
         account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
@@ -152,8 +152,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         )
 
     def _certify(self, agent: str, menu: OptimiserMenu) -> Generator[Say, Heard, tuple[float, float]]:
-        """Return the agent's utility per round from the best affordable constant bid found, and an upper
-        bound on its utility from any strategy.
+        """Estimate how well the agent could have done by deviating. Return two utilities per round: that of
+        the best affordable constant bid found, and an upper bound for any strategy.
 
         Every bid gives a bound by weak duality. Bisection seeks the tightest, where the budget is just spent.
         """
@@ -166,8 +166,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 with locate_errors(agent, f"certificate of decision {t + 1}"):
                     total += menu.try_bid(t, bid)
             utility, price = (total / self.rounds).tolist()
-            # Add the optimiser's error to the bound twice: once for the agent's best response, and once for
-            # clipping the charge to between 0 and the bid.
+            # The user's optimiser may be inexact, so widen the bound on the agent's utility by twice its
+            # error. The error enters once in the agent's best response, and once when the charge is clipped
+            # to [0, bid].
             bound = min(bound, utility + (1.0 - price + 2.0 * self.optimiser_error) / bid)
             if price <= 1.0:
                 low, attainable = bid, max(attainable, utility)
@@ -186,7 +187,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         }
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the default quantities, with the sample's entries named like the allocation's."""
+        """Yield the default quantities to plot. The randomly drawn outcome gets the same entry labels as the
+        allocation.
+        """
         for quantity in super().quantities(found):
             yield replace(quantity, each="good") if quantity.name == "sample" else quantity
 

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.bool_]
 
-# The thresholds to try when guessing which (agent, item) pairs occur in equilibrium. A probability below the
-# threshold is treated as a leftover from the first rounds.
+# The thresholds to try when guessing from a run which items each agent gets in equilibrium. A probability
+# below the threshold counts as 0, since it may stem from early rounds before the bids converged.
 RARE = (0.002, 0.005, 0.01, 0.02, 0.04, 0.08)
 STEPS = 60
 
@@ -80,8 +80,8 @@ def _newton(
     utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: Places
 ) -> Equilibrium | None:
     n, (row, column) = len(bids), np.nonzero(taken)
-    # Mark the agents that must spend their whole income of 1. An agent that gets only its favourite items may
-    # pay less, and could bid more.
+    # Mark the agents whose budget constraint binds: they must spend their whole income of 1. The exception is
+    # an agent that gets only its favourite items, because it may pay less even with a higher bid.
     paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
     places = len(row)
     at = np.arange(places)
@@ -93,7 +93,8 @@ def _newton(
         lam, a, c, x = z[:n], z[n : 2 * n], z[2 * n : 3 * n], z[3 * n :]
         size = places + 3 * n + len(tied)
         off, slope = np.zeros(size), np.zeros((size, len(z)))
-        # If agent i gets item j with positive probability, then surplus_i + price_j = bid_i * utility_ij.
+        # In equilibrium, every item j that agent i may get yields that agent the same surplus: surplus_i =
+        # bid_i * utility_ij - price_j.
         off[:places] = a[row] + c[column] - lam[row] * utilities[row, column]
         slope[at, row], slope[at, n + row], slope[at, 2 * n + column] = -utilities[row, column], 1.0, 1.0
         for i in range(n):
@@ -124,8 +125,10 @@ def _newton(
 
 
 def _tied(taken: Places, missing: Matrix, prices: Vector) -> list[tuple[int, int]]:
-    """Return extra binding constraints that make the item prices unique. The support ``taken``, the (agent,
-    item) pairs with positive probability, may leave some prices undetermined.
+    """Return extra equations that make the equilibrium item prices unique.
+
+    ``taken`` is the support: the (agent, item) pairs with positive probability. Its equations alone may leave
+    some prices undetermined.
 
     Together with the support, they connect every item to one with price 0.
 

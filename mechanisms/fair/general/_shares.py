@@ -26,8 +26,10 @@ def find_demand(marginal: Callable[[float], float], price: float, low: float, hi
 def clear(
     demands: Sequence[Callable[[float], float]], dearest: float, cost: float, capacity: float
 ) -> list[float]:
-    """Return each agent's demand at the price at which total demand equals supply. If demands jump at that
-    price, divide the remaining supply in proportion to the jumps.
+    """Return each agent's demand at the market-clearing price.
+
+    If demands are discontinuous at that price, divide the remaining supply in proportion to the size of each
+    agent's jump in demand.
     """
 
     def supply(price: float) -> float:

@@ -35,8 +35,10 @@ def solve_dominant(worth: Sequence[Vector]) -> Vector:
 
 
 def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: float) -> Vector:
-    """Return taxes that sum to zero and maximise the smallest expected loss from misreporting a type, up to
-    ``ENOUGH * scale``. Among such taxes, choose the smallest in magnitude.
+    """Return budget-balanced taxes that best deter agents from misreporting their types.
+
+    The taxes maximise the smallest expected loss from a misreport, up to the cap ``ENOUGH * scale``. Among
+    such taxes, the smallest in magnitude are chosen.
     """
     index = np.arange(len(worth) * beliefs[0].size).reshape(len(worth), *beliefs[0].shape)
     program = TaxProgram(index.size, None, ENOUGH * scale)
@@ -58,8 +60,10 @@ def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: fl
 def find_best_lie(
     worth: Sequence[Vector], taxes: Vector, beliefs: Sequence[Vector]
 ) -> tuple[float, int, int, int]:
-    """Return (gain, agent, true type, reported type) for the most profitable report of any agent. The gain is
-    the expectation over the others' types if ``beliefs`` is given, and otherwise the maximum.
+    """Find the most profitable report of any agent, and return (gain, agent, true type, reported type).
+
+    The gain depends on the other agents' types. If ``beliefs`` is given, use its expectation over those
+    types, and otherwise its maximum.
     """
     lies = []
     for i, own in enumerate(worth):
