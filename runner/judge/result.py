@@ -137,6 +137,8 @@ class Result(RunStatistics):
         its ``numbers`` dict.
         """
         names = {known.name for known in fields(cls)}
+        if not isinstance(said.get("stalled"), str | None):  # a mechanism's own metric, such as a count
+            names.remove("stalled")
         facts = {name: said.pop(name) for name in names & said.keys()}
         return cls(**facts, numbers=said)
 
@@ -167,7 +169,7 @@ class Result(RunStatistics):
             play_rounds=int(first.get("play_rounds", 0)),
             stopped_unsatisfied=0,
             numbers=dict(numbers),
-            stalled=first.get("stalled"),
+            stalled=_find_stall([first]),
         )
 
     def __getattr__(self, name: str) -> Any:
@@ -274,7 +276,9 @@ def judge(
     unsatisfied = sum(not r["satisfied"] for r in results.values())
     # Both the agents and the mechanism's evaluation (``Mechanism.judge``) can explain why a run stalled.
     # Prefer the mechanism's explanation, which may be more specific.
-    reasons = (numbers.pop("stalled", None), *(r.get("stalled") for r in results.values()))
+    stalled = _find_stall([numbers, *results.values()])
+    if isinstance(numbers.get("stalled"), str | None):
+        numbers.pop("stalled", None)
     result = Result(
         **facts,
         mechanism=family.name,
@@ -283,14 +287,20 @@ def judge(
         numbers=index_by_node(numbers, loaded.nodes),
         presentation=describe_outcome(loaded, numbers, parts),
         nodes=loaded.nodes,
-        stalled=next(filter(None, reasons), None),
+        stalled=stalled,
     )
-    for name in sorted(numbers.keys() & dir(Result)):
+    allowed = {"stalled", "checks", "passed"} if family._former_interface else {"stalled"}
+    for name in sorted((numbers.keys() & dir(Result)) - allowed):
         if name in ("checks", "passed") or numbers[name] != getattr(result, name):
             raise UserError(
                 f"mechanism {family.name}: judge() returns {name!r}, which Result reserves; rename it"
             )
     return result
+
+
+def _find_stall(reports: Sequence[Mapping[str, Any]]) -> str | None:
+    """Return the first explanation of a stall, which is a non-empty text under the key ``stalled``."""
+    return next((text for report in reports if isinstance(text := report.get("stalled"), str) and text), None)
 
 
 def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:

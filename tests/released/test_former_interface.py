@@ -84,3 +84,59 @@ def test_star_imports_and_pickles_find_former_names():
         exec(f"from vicinal.{module} import *", namespace)
     assert (namespace["Part"], namespace["Law"], namespace["Game"]) == (AgentConfig, Check, Game)
     assert pickle.loads(b"cvicinal.mechanisms.laws\nLaw\n.") is Check
+
+
+def test_helpers_and_metrics_may_have_names_that_were_added_later(tmp_path):
+    folder = shutil.copytree(RELEASE / "pool", tmp_path / "pool")
+    with (folder / "levelling.py").open("a") as module:
+        module.write("""
+
+class Pool(Pool):
+    def resolve(self):
+        return "a helper"
+
+
+class Levelling(Levelling):
+    checks = 3
+    diagnostics = True
+
+    def __init__(self):
+        self.target = 0.5
+
+    def verify(self, amount):
+        return amount > self.target
+
+    def judge(self, run):
+        return {**super().judge(run), "passed": self.verify(0.25), "checks": self.checks, "stalled": 2}
+""")
+    code = """
+import vicinal
+from vicinal.runner.commands.cli import main
+for result in vicinal.run("pool.toml", virtual=True, out="run", plot=False), vicinal.open_run("run"):
+    assert (result.passed, result.checks, result.stalled) == (False, 3, 2)
+    assert result.kept_promise and [law.name for law in result.laws] == ["efficiency", "feasibility"]
+assert main(["check", "run"]) == 0
+"""
+    python("-W", "error", "-c", code, folder=folder)
+
+
+def test_a_partly_renamed_mechanism_keeps_its_checks():
+    from vicinal.mechanisms.family import Family
+
+    class Partly(Family):
+        lies = None
+
+        def checks(self, found):
+            return ["mine"]
+
+    assert Partly().laws(None) == Partly().checks(None) == ["mine"]
+
+
+def test_settings_that_are_now_derived_still_read_as_numbers():
+    from vicinal.mechanisms.apex.sections import MatchingMechanism
+    from vicinal.mechanisms.goods.sections import PrivateGoodsSection
+
+    assert MatchingMechanism(name="apex-matching").cap == 50.0
+    assert MatchingMechanism(name="apex-matching", cap=7.0).cap == 7.0
+    section = PrivateGoodsSection(capacities=[1.0])
+    assert (section.eta, section.model_dump()["eta"]) == (25.0, None)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any
+
+from vicinal._compat.shadowing import FormerDefault, JudgedValueFirst, SharedName
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -32,6 +33,22 @@ _READ_ONLY = {
     "vicinal.runner.judge.components": ("Component", {"heard": "reported"}),
     "vicinal.runner.judge.result": ("Result", {"laws": "checks", "kept_promise": "passed"}),
 }
+# Overridable members that version 0.2 added without a predecessor, by class.
+_ADDED = {
+    "Mechanism": ("diagnostics", "outcome_keys"),
+    "Environment": ("capacity_rule", "capacity_use", "match_names", "why_indivisible"),
+}
+# Settings whose fixed defaults of version 0.1 are now derived from the problem: module -> class -> defaults.
+_DEFAULTS = {
+    "vicinal.mechanisms.goods.sections": {
+        "PrivateGoodsSection": {"eta": 25.0},
+        "PublicGoodsSection": {"eta": 25.0},
+    },
+    "vicinal.mechanisms.network.environment.sections": {
+        "NetworkMechanism": {"xi": 0.02, "zeta": 1.0, "start": 1.0}
+    },
+    "vicinal.mechanisms.apex.sections": {"VotingMechanism": {"cap": 200.0}, "PlacesMechanism": {"cap": 50.0}},
+}
 
 
 def add_former_members(module: ModuleType) -> None:
@@ -42,10 +59,20 @@ def add_former_members(module: ModuleType) -> None:
     if module.__name__ in _READ_ONLY:
         name, renamed = _READ_ONLY[module.__name__]
         for former, current in renamed.items():
-            setattr(getattr(module, name), former, property(attrgetter(current)))
+            setattr(getattr(module, name), former, property(partial(_read_member, current)))
     if module.__name__ == "vicinal.runner.judge.result":
         for name in ("balanced", "steady", "rational", "gap_holds", "targets"):
             setattr(module.Result, name, property(partial(_read_former_verdict, name)))
+        for name in ("checks", "passed", "stalled"):
+            setattr(module.Result, name, JudgedValueFirst(name, vars(module.Result)[name]))
+    for name, defaults in _DEFAULTS.get(module.__name__, {}).items():
+        for key, default in defaults.items():
+            setattr(getattr(module, name), key, FormerDefault(key, default))
+
+
+def _read_member(name: str, instance: object) -> Any:
+    """Return vicinal's own attribute ``name``, even if the user's program gives that name another meaning."""
+    return getattr(instance, name)
 
 
 def _read_former_verdict(name: str, result: Any) -> Any:
@@ -53,6 +80,15 @@ def _read_former_verdict(name: str, result: Any) -> Any:
     from vicinal._compat.results import asked
 
     return result.numbers[name] if name in result.numbers else asked(result, name)
+
+
+def _uses_former_names(cls: type, renamed: Mapping[str, str]) -> bool:
+    """Return whether the class or one of its bases overrides a member under its name of version 0.1."""
+    return any(
+        former in members and members[former] is not members.get(current, ...)
+        for members in map(vars, cls.__mro__)
+        for former, current in renamed.items()
+    )
 
 
 def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
@@ -71,13 +107,28 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
                 for name in pair:
                     setattr(cls, name, definitions[0])
 
+    def share_new_names(cls: type) -> None:
+        for former, current in renamed.items():
+            # Every mechanism of version 0.1 defined these two members. If only the new name is defined, the
+            # class has been partly upgraded, and the definition is an override.
+            required = former in ("lives", "laws") and current in vars(cls)
+            if required and getattr(cls, former, None) is getattr(base, former, None):
+                setattr(cls, former, vars(cls)[current])
+            setattr(cls, current, SharedName(cls, current, former))
+        for name in _ADDED.get(base.__name__, ()):
+            setattr(cls, name, SharedName(cls, name, None))
+
     def initialise_subclass(cls: Any, /, **options: Any) -> None:
         super(base, cls).__init_subclass__(**options)
-        mirror(cls)
+        if _uses_former_names(cls, renamed):
+            cls._former_interface = True
+            share_new_names(cls)
+        else:
+            mirror(cls)
 
     def set_attribute(self: object, name: str, value: object) -> None:
         object.__setattr__(self, name, value)
-        if name in twins:
+        if name in twins and not _uses_former_names(type(self), renamed):
             object.__setattr__(self, twins[name], value)
 
     mirror(base)

@@ -35,6 +35,7 @@ from vicinal.runner.commands.check._unreported import verify_reported
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._split_runs import judge_components
 from vicinal.runner.judge.recorded_run import gather
+from vicinal.runner.judge.result import _find_stall
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -207,7 +208,7 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
     off = [i for i, stop in stops.items() if stop != common]
     restless = [i for i, result in results.items() if not satisfied(result)]
     reason = f"agents that did not stop with the others ({what}: {common})"
-    stalled = {i: result["stalled"] for i, result in results.items() if result.get("stalled")}
+    stalled = {i: why for i, result in results.items() if (why := _find_stall([result]))}
     flaw = None
     if stalled:
         why = "; ".join([*dict.fromkeys(map(str, stalled.values()))][:3])
