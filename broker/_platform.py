@@ -1,0 +1,84 @@
+"""Portable versions of the system calls that differ between Linux, macOS and Windows."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+# Pass this flag to ``os.open`` for binary data. Without it, Windows translates line ends.
+O_BINARY: int = getattr(os, "O_BINARY", 0)
+NEEDS_POSIX = "needs Linux or macOS (on Windows, use WSL)"
+
+
+def is_posix() -> bool:
+    """Return whether the system has ``fork``, POSIX signals and numeric user ids. Windows does not."""
+    return hasattr(os, "fork")
+
+
+def sync_directory(path: Path) -> None:
+    """Write a directory's entries to disk. Do nothing on Windows, where a directory cannot be opened."""
+    if is_posix():
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
+@contextlib.contextmanager
+def lock_file(path: Path) -> Iterator[None]:
+    """Hold an exclusive advisory lock on a file. The system releases the lock if the process is killed.
+
+    Raises:
+        BlockingIOError: if the file is already locked.
+        OSError: if the lock cannot be created.
+    """
+    if is_posix():
+        import fcntl
+
+        with path.open("ab") as file:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+        return
+    # A Windows lock also blocks readers, so lock a second file. SQLite has the only portable file lock in
+    # the standard library.
+    import sqlite3
+
+    with contextlib.ExitStack() as stack:
+        try:
+            database = sqlite3.connect(path.with_name(f".{path.name}.lock"), 0, check_same_thread=False)
+            stack.callback(database.close)
+            database.execute("BEGIN EXCLUSIVE")
+        except sqlite3.Error as error:
+            code = errno.EAGAIN if error.sqlite_errorcode == sqlite3.SQLITE_BUSY else errno.EIO
+            raise OSError(code, str(error), str(path)) from None
+        yield
+
+
+def is_running(pid: int) -> bool:
+    """Return whether a process with this id is running on this machine."""
+    try:
+        if sys.platform == "win32":
+            # On Windows, os.kill(pid, 0) would send Ctrl-C to the process.
+            import _winapi
+
+            handle = _winapi.OpenProcess(_winapi.SYNCHRONIZE, False, pid)
+            try:
+                return _winapi.WaitForSingleObject(handle, 0) == _winapi.WAIT_TIMEOUT
+            finally:
+                _winapi.CloseHandle(handle)
+        os.kill(pid, 0)
+    except OSError as error:
+        return isinstance(error, PermissionError)  # the process belongs to another user
+    try:
+        # A process that has exited keeps its id, in state Z, until its parent waits for it.
+        return not Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith(b"Z")
+    except OSError:
+        return True  # macOS has no /proc
