@@ -1,10 +1,12 @@
 # Two images from one file:
-#   agent     runs agents: an MQTT client and numerical libraries, without scenario parsing or plotting
+#   agent     runs agents: an MQTT client and numerical libraries, without recording or plotting
 #   recorder  records and evaluates a run
 # Only the build needs the internet: docker build --target agent -t vicinal-agent:VERSION -f docker/Dockerfile .
 
 # Pinned by tag and multi-platform digest. Update both manually.
-ARG PYTHON=python:3.12.12-slim-bookworm@sha256:593bd06efe90efa80dc4eee3948be7c0fde4134606dd40d8dd8dbcade98e669c
+ARG VICINAL_PYTHON_IMAGE=python:3.12.12-slim-bookworm@sha256:593bd06efe90efa80dc4eee3948be7c0fde4134606dd40d8dd8dbcade98e669c
+# Either argument replaces the base image. Compose projects take the first one from the environment.
+ARG PYTHON=${VICINAL_PYTHON_IMAGE}
 
 FROM ${PYTHON} AS wheel
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
@@ -27,13 +29,9 @@ COPY docker/requirements-agent.txt docker/constraints.txt ./
 RUN python -m venv --without-pip /opt/vicinal \
     && pip --python /opt/vicinal/bin/python install -r requirements-agent.txt -c constraints.txt
 
-FROM ${PYTHON} AS recorder-environment
-ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ONLY_BINARY=:all:
-WORKDIR /src
+FROM agent-environment AS recorder-environment
 # The recorder needs exactly the packages listed in the constraints.
-COPY docker/constraints.txt ./
-RUN python -m venv --without-pip /opt/vicinal \
-    && pip --python /opt/vicinal/bin/python install -r constraints.txt
+RUN pip --python /opt/vicinal/bin/python install -r constraints.txt
 
 # vicinal is a separate layer in both images, so a source change does not reinstall the dependencies.
 FROM agent-environment AS project

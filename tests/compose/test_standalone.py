@@ -181,8 +181,9 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     packages = importlib.metadata.packages_distributions()
     imported = {name for name in done.stdout.split() if name in packages} - {"vicinal"}
     # Leave some packages out of the comparison: paho is installed with aiomqtt, uvloop is imported only when
-    # the event loop starts, and charset_normalizer is optional.
-    assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - {"uvloop"}
+    # the event loop starts, and charset_normalizer is optional. Only `vicinal agent` needs the other three.
+    unused = {"uvloop", "networkx", "pydantic", "rich"}
+    assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - unused
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
     known = [*project["dependencies"], *extras["fast"], *extras["taxes"], *extras["convex"]]
@@ -194,7 +195,9 @@ def test_the_versions_in_the_images_are_those_that_the_project_allows_and_pin_al
     pinned = {canonicalize_name(r.name): r for line in lines if line[:1] != "#" for r in [Requirement(line)]}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    chosen = [*extras["plot"], *extras["page"], *extras["taxes"], *extras["convex"], *extras["fast"]]
+    chosen = [
+        text for name in ("plot", "compose", "page", "taxes", "convex", "fast") for text in extras[name]
+    ]
     waiting = [Requirement(text) for text in (*project["dependencies"], *chosen)]
     seen = set()
     while waiting:
@@ -221,10 +224,10 @@ def test_the_dockerfile_has_no_findings():
 
 def test_the_images_are_pinned_and_do_not_run_as_root():
     text = (ROOT / "docker" / "Dockerfile").read_text()
-    assert "ARG PYTHON=python:3.12" in text
+    assert "ARG VICINAL_PYTHON_IMAGE=python:3.12" in text
     bases = [line.split()[1] for line in text.splitlines() if line.startswith("FROM ")]
     assert set(bases) == {"${PYTHON}", "base", "agent-environment"}
-    assert "@sha256:" in text.partition("ARG PYTHON=")[2].splitlines()[0]
+    assert "@sha256:" in text.partition("ARG VICINAL_PYTHON_IMAGE=")[2].splitlines()[0]
     assert "USER 10001:10001" in text.partition("FROM ${PYTHON} AS base")[2].partition("FROM ")[0]
 
 

@@ -1,0 +1,41 @@
+"""The build id, which distinguishes installations that have the same version number but different code."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+from pathlib import Path
+
+_SUBPACKAGES = ("_compat", "broker", "interface", "mechanisms", "node", "runner", "topologies")
+
+
+@functools.cache
+def build_id() -> str:
+    """Return the build id of this installation. A checkout and the wheel built from it have the same id."""
+    return hash_sources(Path(__file__).parents[1])
+
+
+def hash_sources(package: Path) -> str:
+    """Return a short hash of the names and contents of the modules in a ``vicinal`` package directory."""
+    files = [*package.glob("*.py"), *(f for name in _SUBPACKAGES for f in (package / name).rglob("*.py"))]
+    digest = hashlib.sha256()
+    for name in sorted(file.relative_to(package).as_posix() for file in files):
+        if "/." not in f"/{name}":  # editors keep backups and locks in hidden files
+            # Git may convert line endings on Windows.
+            digest.update(
+                name.encode() + b"\0" + (package / name).read_bytes().replace(b"\r\n", b"\n") + b"\0"
+            )
+    return digest.hexdigest()[:12]
+
+
+def describe_mismatch(expected: object) -> str | None:
+    """Return an error message if a configuration was written by another build, and None otherwise.
+
+    ``expected`` is the build id in the configuration. It is None in files of version 0.1, which are accepted.
+    """
+    if expected is None or expected == build_id():
+        return None
+    return (
+        f"this is build {build_id()} of vicinal, but build {expected} wrote the configuration; build the "
+        "images (`make images`) and generate the project from the same source"
+    )
