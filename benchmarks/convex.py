@@ -18,11 +18,12 @@ import numpy as np
 
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.reference import solve_centrally
-from vicinal.interface._defaults import replay
 from vicinal.interface.game import FinishedRun
+from vicinal.interface.registry import block_of
 from vicinal.mechanisms.convex._search import Task
 from vicinal.mechanisms.convex._solver import prepare
 from vicinal.mechanisms.convex.judge import judge, list_checks
+from vicinal.node.protocol import lockstep
 from vicinal.topologies import ScenarioError
 from vicinal.topologies.from_python import load
 
@@ -32,12 +33,16 @@ def timed(function, *arguments):
     return function(*arguments), time.process_time() - start
 
 
+def run_in_lockstep(game):
+    return lockstep.play(block_of(game.parts("benchmark")), lambda round_, messages: None).results
+
+
 def play(environment, rule, tolerance=1e-6):
     """Solve a scheduling problem with all agents in one process, and return the checked result with its CPU
     time. The time excludes loading and checking.
     """
     game = load(instances.scenario(environment, rule, stopping={"tolerance": tolerance})).game()
-    results, seconds = timed(replay, game)
+    results, seconds = timed(run_in_lockstep, game)
     numbers = judge(FinishedRun(game, (), {agent: vars(result) for agent, result in results.items()}))
     root = results[min(results)]
     depth = nx.eccentricity(game.graph, min(results))
@@ -107,7 +112,7 @@ def waves(arguments):
     for name, environment in cases.items():
         best, seconds = timed(solve_centrally, environment)
         cells = [name, f"{seconds:.2f}"]
-        for rule in ("newton", "admm"):
+        for rule in [arguments.rule] if arguments.rule else ("newton", "admm"):
             run = play(environment, rule)
             error = abs(run.cost - best) / run.turnover
             cells += [f"{run.waves}, {run.seconds:.2f}", f"{error:.0e}, {run.violation:.0e}", *run.failed]
@@ -115,6 +120,12 @@ def waves(arguments):
 
 
 def scale(arguments):
+    environment = instances.fleet(periods=96)
+    pairs = [
+        (play(environment, arguments.rule).seconds, timed(solve_centrally, environment)[1]) for _ in range(7)
+    ]
+    agents, central = np.median(pairs, axis=0)
+    print(f"50 x 96: {agents:.2f} s, central {central:.2f} s, ratio {agents / central:.1f}", flush=True)
     for count in (200, 2000):
         run = play(instances.fleet(count), arguments.rule)
         memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
@@ -128,7 +139,7 @@ def scale(arguments):
 
 
 def random(arguments):
-    counts = Counter()
+    counts, steps = Counter(), []
     for seed in range(*arguments.seeds):
         environment, power, money = instances.sample(seed)
         best = solve_centrally(environment)
@@ -147,11 +158,12 @@ def random(arguments):
             error = abs(run.cost - best * money) / run.turnover
             right = run.status == "optimal" and not run.failed and error <= 1e-6
         counts[run.status, bool(right)] += 1
+        steps.append(run.steps)
         if not right:
             print(
                 seed, run.status, run.failed, f"best {best:.3g}, error {error:.1e}", power, money, flush=True
             )
-    print("(status, correct):", dict(counts))
+    print("(status, correct):", dict(counts), f"steps: median {np.median(steps):g}, most {max(steps)}")
 
 
 def plain_admm(programs, upper, penalty):
@@ -235,7 +247,9 @@ if __name__ == "__main__":
     jobs = {job.__name__: job for job in (waves, scale, random, rivals)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("job", choices=jobs)
-    parser.add_argument("--rule", choices=("newton", "admm"), default="newton")
+    parser.add_argument(
+        "--rule", choices=("newton", "admm"), help="default: both for waves, otherwise newton"
+    )
     parser.add_argument("--seeds", type=int, nargs=2, default=(0, 1000), metavar=("FIRST", "END"))
     parsed = parser.parse_args()
     jobs[parsed.job](parsed)

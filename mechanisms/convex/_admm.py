@@ -59,9 +59,9 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
                 return
             if task.suspicious and not feasible:
                 # Test whether the shared limits can be met at all. Every agent ignores its cost and relieves
-                # the violated limits as far as it can, weighting each by its violation. If a weighted
-                # violation remains, the problem is infeasible.
-                direction = excess / largest(np.abs(excess))
+                # the violated limits as far as it can. If a weighted violation remains, the problem is
+                # infeasible. The weights are the direction in which the prices diverge in that case.
+                direction = excess / squares / largest(np.abs(excess / squares))
                 _, relief = yield from _sum_regrets(
                     program.scale_cost(0.0), state.z, task.coefficients @ direction
                 )

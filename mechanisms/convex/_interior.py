@@ -35,7 +35,7 @@ class Variables:
         """Return 1 / t for the longest step t along ``direction`` that keeps slacks and multipliers
         positive.
         """
-        return largest(-direction.s / self.s, -direction.m / self.m)
+        return largest(-np.minimum(direction.s / self.s, direction.m / self.m))
 
     def product_terms(self, direction: Direction) -> Array:
         """Return how the complementarity gap, sum(slack * multiplier), depends on the step length t along
@@ -64,7 +64,10 @@ class PrivateVariables(Variables):
         # keep their own rows, because eliminating them would lose half of the significant digits.
         self._bound = (program.G != 0).sum(1) <= 1
         self._general = ~self._bound
-        self._bounds = program.G[self._bound]
+        # For each bound, the index of its variable and its coefficient.
+        bounds = program.G[self._bound]
+        self._variable = (bounds != 0) @ np.arange(len(program.q))
+        self._factor = bounds.sum(1)
         rows = np.vstack([program.A, program.G[self._general]])
         self.matrix = np.block([[program.P, rows.T], [rows, np.zeros((len(rows), len(rows)))]])
 
@@ -72,6 +75,10 @@ class PrivateVariables(Variables):
     def z(self) -> Array:
         """The agent's schedule, that is, the decision variables of its program."""
         return self.free[: len(self.program.q)]
+
+    def _sum_by_variable(self, values: Array) -> Array:
+        """Multiply one value per bound by the bound's coefficient, and sum the products for each variable."""
+        return np.bincount(self._variable, values * self._factor, len(self.program.q))
 
     def linearise(self, price: Array) -> None:
         """Compute the KKT residuals and the Newton matrix, given the price that the agent pays per period."""
@@ -81,7 +88,7 @@ class PrivateVariables(Variables):
         self._equal, self._below = p.A @ z - p.b, p.G @ z + self.s - p.h
         self.violation = largest(np.abs(self._equal), self._below - self.s)
         self.residual_gap = np.abs(self._dual) @ (1 + np.abs(z)) + abs(y @ self._equal + self.m @ self._below)
-        folded = p.P.diagonal() + ratio[self._bound] @ self._bounds**2 + RIDGE
+        folded = p.P.diagonal() + self._sum_by_variable(ratio[self._bound] * self._factor) + RIDGE
         diagonal = [folded, np.full(len(y), -RIDGE), -1 / ratio[self._general] - RIDGE]
         np.fill_diagonal(self.matrix, np.concatenate(diagonal))
 
@@ -91,8 +98,8 @@ class PrivateVariables(Variables):
         ``target`` is the desired change of the products slack * multiplier. If ``residuals`` is true, the
         step also removes the KKT residuals.
         """
-        change = target + residuals * self.m * self._below
-        dual = residuals * self._dual + (change / self.s)[self._bound] @ self._bounds
+        change = target + self.m * self._below if residuals else target
+        dual = residuals * self._dual + self._sum_by_variable((change / self.s)[self._bound])
         return -np.concatenate([dual, residuals * self._equal, (change / self.m)[self._general]])
 
     def direction(self, solution: Array, target: Array) -> Direction:
@@ -111,10 +118,11 @@ class SharedVariables(Variables):
     Each limit has one constraint row per period, and ``free`` holds the price of each row.
 
     Every agent keeps a copy. The copies stay identical because no operation here uses BLAS. With a
-    ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess.
+    ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess. ``weight`` scales
+    the barrier term of each row.
     """
 
-    def __init__(self, lower: Array, upper: Array, penalty: Array | None) -> None:
+    def __init__(self, lower: Array, upper: Array, penalty: Array | None, weight: Array) -> None:
         self._soft = penalty is not None
         self._exact = (lower == upper) & (not self._soft)
         above, below = (np.flatnonzero(np.isfinite(bound) & ~self._exact) for bound in (upper, lower))
@@ -122,11 +130,13 @@ class SharedVariables(Variables):
         self._bound, self._level = np.r_[upper[above], -lower[below]], np.where(self._exact, upper, 0.0)
         self._sides = len(self._row)
         self.s = np.maximum(1.0, np.abs(self._bound))
-        self.m = 1 / self.s
+        self.weight = weight[self._row]
+        self.m = self.weight / self.s
         if penalty is not None:
             first = np.minimum(self.m, penalty[self._row] / 2)
             self.m = np.r_[first, penalty[self._row] - first]
-            self.s = 1 / self.m
+            self.weight = np.tile(self.weight, 2)
+            self.s = self.weight / self.m
         self.free = self._sum_by_row(self._sign * self.m[: self._sides])
 
     def _sum_by_row(self, values: Array) -> Array:
@@ -158,13 +168,18 @@ class SharedVariables(Variables):
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
         """Return what the shared limits contribute to the right-hand side of the Newton system for prices."""
-        pull = self._ratio * (residuals * self._below + self._fold(target / self.m))
-        return np.asarray(self.slope * self._sum_by_row(self._sign * pull) + residuals * self._equal)
+        pull = self._fold(target / self.m)
+        return self._gather(self._below + pull) + self._equal if residuals else self._gather(pull)
+
+    def _gather(self, pull: Array) -> Array:
+        """Convert one residual per bound into the equivalent change of each row's load."""
+        return np.asarray(self.slope * self._sum_by_row(self._sign * self._ratio * pull))
 
     def direction(self, move: Array, target: Array) -> Direction:
         """Return the full search direction of the shared variables, given the price change ``move``."""
-        change = self.slope * move - self.right_side(target, residuals=True)
-        dm = self._ratio * (self._sign * change[self._row] + self._below + self._fold(target / self.m))
+        pull = self._below + self._fold(target / self.m)
+        change = self.slope * move - (self._gather(pull) + self._equal)
+        dm = self._ratio * (self._sign * change[self._row] + pull)
         if self._soft:
             dm = np.concatenate([dm, -dm])
         return Direction((target - self.s * dm) / self.m, dm, move)

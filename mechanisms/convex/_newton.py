@@ -27,6 +27,9 @@ _FINE_GAP = 1e-9
 # Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
 # _DIVERGED. The flag ``task.suspicious`` selects the lower threshold _SUSPICIOUS.
 _SUSPICIOUS, _DIVERGED = 1e5, 1e15
+# The barrier term of a shared limit is weighted by this factor times its number of members. Without the
+# weight, the private constraints outweigh the shared ones, and the number of steps grows with the agents.
+_MEMBER_WEIGHT = 0.15
 
 
 def newton(task: Task) -> Generator[Wave | Solution, Any, None]:
@@ -68,14 +71,24 @@ class _InteriorPoint:
         self.own = PrivateVariables(program.scale_cost(1 / self.money))
         penalty = np.repeat(self.unit / self.money, periods) if task.soft else None
         self.rows = SharedVariables(
-            (limits.lower / self.unit).ravel(), (limits.upper / self.unit).ravel(), penalty
+            (limits.lower / self.unit).ravel(),
+            (limits.upper / self.unit).ravel(),
+            penalty,
+            np.maximum(1.0, _MEMBER_WEIGHT * self.row_size),
         )
-        self.inequalities = max(inequalities + len(self.rows.s), 1)
+        self.inequalities = max(inequalities + float(self.rows.weight.sum()), 1)
         self.pairs = np.nonzero(np.triu(overlap))
         # These are the periods in which the agent's use depends on its variables.
         self.active = np.flatnonzero(program.U.any(1))
-        self.border = np.zeros((len(self.own.matrix), len(self.active)))
-        self.border[: len(program.q)] = program.U[self.active].T
+        self.active_use = program.U[self.active]
+        # The right-hand sides of the agent's Newton system: the residuals, then one per active period.
+        self.sides = np.zeros((len(self.own.matrix), 1 + len(self.active)))
+        self.sides[: len(program.q), 1:] = self.active_use.T
+        self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
+        # A bid is the upper triangle of a matrix over all periods. These entries of it can be nonzero.
+        self.bid_entries = np.outer(program.U.any(1), program.U.any(1))[_upper_triangle(periods)]
+        self.triangle = np.triu(np.ones((len(self.active),) * 2, bool))
+        self.largest_coefficient = largest(np.abs(task.coefficients))
 
     @property
     def magnitude(self) -> float:
@@ -86,8 +99,10 @@ class _InteriorPoint:
         return np.asarray(self.weights @ price.reshape(len(self.weights), -1))
 
     def _load_change(self, solution: Array) -> Array:
+        """Return the change of this agent's load in each shared row, for each column of ``solution``."""
         program = self.task.program
-        return np.outer(self.weights, program.U @ solution[: len(program.q)]).ravel()
+        change = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
+        return change.reshape(-1, *solution.shape[1:])
 
     def _reaction(self, move: Array) -> Array:
         """Return how the solution of this agent's Newton system changes when prices change by ``move``."""
@@ -101,19 +116,18 @@ class _InteriorPoint:
         own, rows, task = self.own, self.rows, self.task
         price, use = self._own_price(rows.free), own.program.use(own.z)
         own.linearise(price)
-        right = own.right_side(-own.s * own.m, residuals=True)
-        solved = solve_linear(own.matrix, np.column_stack([right, self.border]))
+        self.sides[:, 0] = own.right_side(-own.s * own.m, residuals=True)
+        solved = solve_linear(own.matrix, self.sides)
         self.prediction, self.response = solved[:, 0], solved[:, 1:]
-        slopes = np.zeros((len(use), len(use)))
-        slopes[:, self.active] = own.program.U @ self.response[: len(own.z)]
-        factors = self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2
+        slopes, entries = self.active_use @ self.response[: len(own.z)], np.zeros(len(self.bid_entries))
+        entries[self.bid_entries] = (slopes + slopes.T)[self.triangle]
         spent = abs(own.program.cost(own.z)) + np.abs(price) @ np.abs(use)
-        peak = largest(np.abs(task.coefficients)) * largest(np.abs(use))
+        peak = self.largest_coefficient * largest(np.abs(use))
         bid = [
             np.outer(self.weights, use).ravel(),
             np.array([own.s @ own.m, own.residual_gap, spent, peak]),
             self._load_change(self.prediction),
-            np.outer(factors, (slopes + slopes.T)[_upper_triangle(len(use))]),
+            self.pair_factors * entries,
         ]
         (load, totals, self.move), (violation,) = yield Wave(
             bid, [own.violation], self._clear_bids, [part.shape for part in bid[:3]]
@@ -166,14 +180,14 @@ class _InteriorPoint:
         own, rows = self.own, self.rows
         private = own.direction(self.prediction + self._reaction(self.move), -own.s * own.m)
         shared = rows.direction(self.move, -rows.s * rows.m)
-        right = np.column_stack([own.right_side(-private.s * private.m), own.right_side(1.0)])
+        right = np.array([own.right_side(-private.s * private.m), own.right_side(1.0)]).T
         corrections = solve_linear(own.matrix, right)
 
         def clear_corrections(sums: list[Array]) -> list[Array]:
-            sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(1.0)])
+            sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(rows.weight)])
             return [sums[0], solve_linear(self.system, sums[1] + sides)]
 
-        changes = np.column_stack([self._load_change(column) for column in corrections.T])
+        changes = self._load_change(corrections)
         (terms, moves), (inverse,) = yield Wave(
             [own.product_terms(private), changes], [own.inverse_length(private)], clear_corrections
         )
@@ -186,11 +200,12 @@ class _InteriorPoint:
         centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
 
         candidates = []
+        own_target, shared_target = centre - own.s * own.m, centre * rows.weight - rows.s * rows.m
         for weight in (1.0, length):  # try the second-order correction both in full and damped
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)
-            mine = own.direction(solution, centre - own.s * own.m - weight * private.s * private.m)
-            common = rows.direction(move, centre - rows.s * rows.m - weight * shared.s * shared.m)
+            mine = own.direction(solution, own_target - weight * private.s * private.m)
+            common = rows.direction(move, shared_target - weight * shared.s * shared.m)
             candidates.append((mine, common))
         _, inverses = yield Wave(
             maxima=[max(own.inverse_length(a), rows.inverse_length(b)) for a, b in candidates]

@@ -14,7 +14,10 @@ Array = NDArray[Any]
 
 def largest(*values: Array | float) -> float:
     """Return the largest entry of all arguments, or 0 if no entry is positive."""
-    return max(float(np.maximum.reduce(value, axis=None, initial=0.0)) for value in values)
+    most = 0.0
+    for value in values:
+        most = np.maximum.reduce(value, None, initial=most)
+    return float(most)
 
 
 def series(value: Any, length: int) -> Array:

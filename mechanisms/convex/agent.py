@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.convex._program import Array
     from vicinal.mechanisms.convex._search import Solution
-    from vicinal.node.consensus._waves import Wave
+    from vicinal.node.consensus._waves import Reply, Wave
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Heard, Protocol
 
@@ -68,12 +68,37 @@ class ClearingResult(AgentResult):
 
 def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
     """Run one agent. After a restart, the driver restores it by replaying its log of messages."""
+    tree, task = yield from _join(config, strategy)
+    return (yield from _play(config, tree, task))
+
+
+def _join(
+    config: AgentConfig, strategy: Strategy | None = None
+) -> Generator[Say, Heard, tuple[ConvergecastResult, Task]]:
+    """Build the agent's program and the spanning tree, and count the members of each limit."""
     with _reproducible():
         task = Task.from_input(config.rules, config.private)
     task = replace(task, program=task.program.scale_cost(claim_factor(strategy)))
     member = (task.coefficients != 0) * 1.0
     tree = yield from convergecast(config.agent, member.tolist(), [float(len(config.in_neighbours))])
-    solution, rounds, record = yield from _search(tree, task, config.private["rule"])
+    return tree, task
+
+
+def _play(config: AgentConfig, tree: ConvergecastResult, task: Task) -> Protocol:
+    """Search for prices on the spanning tree, and return the agent's result."""
+    found = yield from _search(tree, task, config.private["rule"])
+    return (yield from _conclude(config, tree, task, *found))
+
+
+def _conclude(
+    config: AgentConfig,
+    tree: ConvergecastResult,
+    task: Task,
+    solution: Solution,
+    rounds: int,
+    record: dict[str, float],
+) -> Protocol:
+    """Compute the payments after a price search of ``rounds`` rounds, and return the agent's result."""
     solution = replace(solution, price=task.limits.clip_prices(solution.price))
     with _reproducible():
         use = task.program.use(solution.z)
@@ -127,8 +152,52 @@ def _reproducible() -> Iterator[None]:
             library.set_num_threads(count)
 
 
+@cache
+def _list_use_names(periods: int) -> tuple[str, ...]:
+    return tuple(f"allocation.{period}" for period in range(periods))
+
+
 def _name_uses(use: Array) -> dict[str, float]:
-    return {f"allocation.{period}": value for period, value in enumerate(use.tolist())}
+    return dict(zip(_list_use_names(len(use)), use.tolist(), strict=True))
+
+
+class _PriceSearch:
+    """One agent's price search, which pauses whenever it needs a sum over all agents."""
+
+    def __init__(self, tree: ConvergecastResult, task: Task, rule: str) -> None:
+        self._tree, self._rounds = tree, 0
+        self._record: dict[str, float] = {}
+        self._steps = clear(resolve(_RULES[rule]), replace(task, observe=self._observe))
+
+    def _observe(self, use: Array, error: float) -> None:
+        if math.isfinite(error):
+            self._record = _name_uses(use)
+            self._record["residual"] = float(error)
+
+    def advance(self, reply: Any) -> Wave | None:
+        """Return the agent's next contribution to a sum, or None if the search has ended.
+
+        ``reply`` is the previous sum or its FloatingPointError. Call this inside ``_reproducible``.
+        """
+        try:
+            failed = isinstance(reply, FloatingPointError)
+            wave = self._steps.throw(reply) if failed else self._steps.send(reply)
+        except StopIteration as stop:
+            self._solution: Solution = stop.value
+            return None
+        self._rounds += 2 * self._tree.depth
+        if self._tree.parent is None and wave.finish is not None:
+            return replace(wave, finish=_reproducible()(wave.finish))
+        return wave
+
+    def take_record(self) -> dict[str, float]:
+        """Return the measurements made since the last call."""
+        record, self._record = self._record, {}
+        return record
+
+    def result(self) -> tuple[Solution, int, dict[str, float]]:
+        """Return the solution, the number of rounds taken and the measurements not yet recorded."""
+        return self._solution, self._rounds, self.take_record()
 
 
 def _search(
@@ -137,30 +206,17 @@ def _search(
     """Run the price search ``rule``, aggregating the agents' values over the spanning tree. Return the
     solution, the number of rounds taken and the measurements that are not yet recorded.
     """
-    pending: dict[str, float] = {}
-
-    def observe(use: Array, error: float) -> None:
-        if math.isfinite(error):
-            pending.update(_name_uses(use), residual=float(error))
-
-    search, rounds = clear(resolve(_RULES[rule]), replace(task, observe=observe)), 0
-    reply: Any = None
+    search = _PriceSearch(tree, task, rule)
+    reply: Reply | FloatingPointError | None = None
     while True:
+        with _reproducible():
+            wave = search.advance(reply)
+        if wave is None:
+            return search.result()
         try:
-            with _reproducible():
-                wave: Wave = (
-                    search.throw(reply) if isinstance(reply, FloatingPointError) else search.send(reply)
-                )
-        except StopIteration as stop:
-            return stop.value, rounds, pending
-        if tree.parent is None and wave.finish is not None:
-            wave = replace(wave, finish=_reproducible()(wave.finish))
-        record, pending = pending, {}
-        try:
-            reply = yield from run_wave(tree, wave, record or None)
+            reply = yield from run_wave(tree, wave, search.take_record() or None)
         except FloatingPointError as error:
             reply = error
-        rounds += 2 * tree.depth
 
 
 def _settle(

@@ -78,18 +78,13 @@ def run_wave(
     def accepts_reply(body: Any, src: AgentId) -> bool:
         return src != tree.parent if body is None else accepts_any(body, src)
 
-    def finish(total: Any) -> Any:
-        if total is False or wave.finish is None:
-            return total
-        return _pack(wave.finish(_unpack(total, shapes)), total[summed:])
-
     # `value` is what this agent passes on: first its subtree's sums on their way up the tree, then the
     # overall result on its way down. False signals that some number was not finite.
     now, value = resume or (0, _pack(wave.sums, wave.maxima))
     send_up, send_down, end = tree.depth - tree.hops, tree.depth + tree.hops, 2 * tree.depth
     events = sorted((send_up - 1, send_up, send_down - 1, send_down, end))
     if not end:
-        value = finish(value)
+        value = _finish(wave, value)
     while now < end:
         idle = next(event for event in events if event >= now) - now
         heard = yield Say(
@@ -108,13 +103,26 @@ def run_wave(
                     raise AgentError(f"agent {child} sent no sums to its parent in the spanning tree")
                 value = _combine(value, heard.direct[child], summed)
             if tree.parent is None:
-                value = finish(value)
+                value = _finish(wave, value)
         elif now == send_down - 1 and tree.parent is not None:
             value = heard.messages[tree.parent]
         now += 1 + heard.skipped
-    if value is False:
+    return _read_reply(wave, value)
+
+
+def _finish(wave: Wave, total: Any) -> Any:
+    """Return the message that the root sends down, given the packed sums and maxima of all agents."""
+    if total is False or wave.finish is None:
+        return total
+    sums = _unpack(total, [array.shape for array in wave.sums])
+    return _pack(wave.finish(sums), total[len(total) - len(wave.maxima) :])
+
+
+def _read_reply(wave: Wave, body: Any) -> Reply:
+    if body is False:
         raise FloatingPointError("a sum on the spanning tree is not finite")
-    return _unpack(value, reply_shapes), value[replied:].tolist()
+    shapes = [array.shape for array in wave.sums] if wave.shapes is None else wave.shapes
+    return _unpack(body, shapes), body[len(body) - len(wave.maxima) :].tolist()
 
 
 def _has_size(body: Any, size: int) -> bool:
@@ -142,4 +150,6 @@ def _combine(first: Any, second: Any, summed: int) -> Any:
     if first is False or second is False:
         return False
     with np.errstate(over="ignore"):
-        return _pack([first[:summed] + second[:summed]], np.maximum(first[summed:], second[summed:]))
+        total = first + second
+    np.maximum(first[summed:], second[summed:], out=total[summed:])
+    return total if np.isfinite(total).all() else False

@@ -45,6 +45,7 @@ _TOGETHER: Mapping[str, str] = {
     "goods.agent:allocate": "goods.block",
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
+    "convex.agent:clearing": "convex._block",
 }
 # These protocols begin by counting the agents, and each process then sends a list of its agents' ids. The
 # bound on message size must leave room for that list.
@@ -124,7 +125,8 @@ def longest(part: AgentConfig, agents: int) -> int | None:
         agents: the number of agents, whose ids are assumed to be about as long as the member's.
     """
     module = _TOGETHER.get(_life(part))
-    return None if module is None else int(resolve(f"vicinal.mechanisms.{module}:longest")(part, agents))
+    bound = None if module is None else resolve(f"vicinal.mechanisms.{module}:longest")(part, agents)
+    return None if bound is None else int(bound)
 
 
 def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
