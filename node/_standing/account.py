@@ -1,0 +1,136 @@
+"""Keep a member's ledger and its device's schedule consistent with its votes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal.node._standing.limits import KEPT, Limits, maximum
+from vicinal.node._standing.schedule import ScheduleSender
+from vicinal.node._standing.state import DurableState
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.node._standing.config import NetworkConfig
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.ledger import Ledger
+    from vicinal.node._standing.pool import Vector
+
+    Done = Callable[[BaseException | None], object]
+    Submit = Callable[[Callable[[], None], Done], object]
+
+# A restarted member skips this many schedule revisions, to pass any that were sent after its last write.
+_REVISION_GAP = 1000
+
+
+class Account:
+    """One member's limits, both in its ledger and on their way to its device.
+
+    Args:
+        config: the public terms.
+        ledger: the member's ledger.
+        submit: runs a write and then reports its error or None; see ``Member``.
+        now: the Unix time.
+        nonce: the identifier of this process.
+        device: whether a device must acknowledge schedules.
+    Attributes:
+        is_new: whether the ledger was empty when this process started.
+    """
+
+    def __init__(
+        self, config: NetworkConfig, ledger: Ledger, submit: Submit, now: float, nonce: str, *, device: bool
+    ) -> None:
+        self._config, self._ledger, self._submit = config, ledger, submit
+        stored, share = DurableState.load(ledger), config.fallback_of(ledger.member)
+        self.is_new = stored is None
+        self.state = stored or DurableState(Limits([(0, share)]), share)
+        self._limits = self.state.limits
+        self._stored_fallback = self._limits.fallbacks[-1]
+        self._concluding: set[int] = set()  # the decisions whose final status is being written
+        if self.is_new:
+            self.block(config.number_at(now))
+        # Starting from the time in milliseconds keeps revisions growing even if the ledger was lost.
+        revision = max(self.state.revision + _REVISION_GAP, int(now * 1000))
+        steps = self._limits.build_steps(config.interval, config.guard)
+        self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.size > 0)
+
+    def block(self, number: int) -> None:
+        """Set the limit to zero in all current intervals up to ``number``, in case a lost ledger held votes."""
+        self._limits.blocked = sorted({*self._limits.blocked, *range(number - KEPT + 1, number + 1)})
+
+    def begin(self, config: NetworkConfig, number: int) -> None:
+        """Apply the terms of a new decision. They can lower the fallback share, but not raise it."""
+        self._config = config
+        if number >= config.first_decision:
+            self._limits.cap_fallback(number, config.fallback_of(self._ledger.member))
+        self._reschedule()
+
+    def release_reserve(self, number: int) -> None:
+        """Stop reserving a former fallback share once neither the device nor a decision can be using it."""
+        first, share = change = self._limits.fallbacks[-1]
+        if number > first and self.sender.acknowledged and change == self._stored_fallback:
+            self.state.reserved = share
+
+    def raise_fallback(self, first: int) -> None:
+        """Adopt the fallback share of the network file from decision number ``first`` on."""
+        share = self._config.fallback_of(self._ledger.member)
+        self._limits.set_fallback(first, share)
+        self.state.reserved = maximum(self.state.reserved, share)
+
+    def limit_of(self, number: int) -> Vector:
+        """Return the limit in any past or current interval."""
+        entry = None if number in self._limits.decided else self._ledger.get(number)
+        return self._limits.limit_of(number) if entry is None else entry.limit
+
+    def prepare(self, decision: Decision, done: Done) -> None:
+        """Schedule and store the limit of a decision on which the member is about to vote."""
+        self._limits.set_limit(decision.number, decision.limit)
+        self._reschedule()
+        self.store(decision, done)
+
+    def conclude(self, decision: Decision, report: Callable[[Decision], object]) -> None:
+        """Store a decision's outcome, then schedule its limit and report it."""
+        final = decision
+        if decision.id is not None and decision.status != "unconfirmed":
+            final = replace(
+                decision, limit=decision.share if decision.status == "confirmed" else decision.fallback
+            )
+
+        def finish(error: BaseException | None) -> None:
+            if error is not None and decision.status == "confirmed":
+                # The ledger still says "unconfirmed". The member will ask its neighbours again later.
+                report(replace(decision, status="unconfirmed", reason=str(error), verdict=None))
+                return
+            if final.number in self._limits.decided:
+                self._limits.set_limit(final.number, final.limit)
+            self._reschedule()
+            report(final)
+
+        self.store(final, finish)
+
+    def conclude_late(self, decision: Decision, report: Callable[[Decision], object]) -> None:
+        """Store and report an outcome that was learnt too late to change the limit."""
+        if decision.number not in self._concluding:
+            late = replace(decision, late=True)
+            self.store(late, lambda error: report(late) if error is None else None)
+
+    def store(self, decision: Decision | None, done: Done | None = None) -> None:
+        """Write the current state and optionally a decision. Then call ``done`` with the error or None."""
+        self.state.revision = self.sender.schedule.revision
+        fallback = self._limits.fallbacks[-1]
+        concluding = {decision.number} if decision and decision.status != "unconfirmed" else set()
+        self._concluding |= concluding
+
+        def finish(error: BaseException | None) -> None:
+            self._concluding -= concluding
+            if error is None:
+                self._stored_fallback = fallback
+            if done is not None:
+                done(error)
+
+        self._submit(partial(self._ledger.write, decision, self.state.as_dict()), finish)
+
+    def _reschedule(self) -> None:
+        self.sender.update(self._limits.build_steps(self._config.interval, self._config.guard))

@@ -1,0 +1,229 @@
+"""The protocol of one decision: roll call, mechanism, preparation and vote.
+
+The protocol has no side effects. It leaves its results in attributes, on which the member acts.
+"""
+
+from __future__ import annotations
+
+import enum
+import hashlib
+import json
+from collections import deque
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._standing.limits import maximum, minimum
+from vicinal.node._standing.pool import NoDecision, RollCall, Terms
+from vicinal.node.consensus.spanning_tree import convergecast
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.errors import AgentError, TooFew
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from vicinal.node._standing.config import NetworkConfig
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.pool import Bid, Proposal, Vector
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+# The number of rounds whose clock readings are kept. It must exceed the diameter of the network.
+_READINGS = 4096
+
+
+class Veto(enum.Enum):
+    """A reason to vote against a decision. The value is the text that the other participants report."""
+
+    DEVICE = "a member's device did not acknowledge its schedule"
+    LEDGER = "a member could not write its ledger"
+
+
+@dataclass(frozen=True, slots=True)
+class Renewal:
+    """A confirmed result, which the same participants can reuse while their inputs stay the same.
+
+    Attributes:
+        token: a random number that identifies the decision.
+        members: the number of participants.
+        inputs: everything that this member contributed to the result.
+        proposal: this member's result.
+    """
+
+    token: float
+    members: int
+    inputs: object
+    proposal: Proposal
+
+
+class Ballot:
+    """One member's part in one decision. The driver calls ``run`` again whenever the participants change.
+
+    Args:
+        config: the public terms.
+        blank: the decision that applies if there is no result.
+        bid: the member's input to the mechanism.
+        token: a random integer below 2^48, for the decision's id.
+        renewal: the last confirmed result, or None.
+        clock: returns Unix time.
+    Attributes:
+        prepared: the unconfirmed decision that must be stored and scheduled before the vote.
+        paused: whether the protocol is waiting for ``release``.
+        veto: this member's reason to vote against the decision.
+        voted: whether the member's vote may have been sent.
+        outcome: the final decision, once the vote is complete.
+        failure: why the latest attempt ended without a vote.
+        has_room: whether the roll call showed that all members can have the fallback shares that they claim.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        blank: Decision,
+        bid: Bid,
+        token: int,
+        renewal: Renewal | None,
+        clock: Callable[[], float],
+    ) -> None:
+        self._config, self._blank, self._bid, self._token, self._clock = config, blank, bid, token, clock
+        self._inputs = (bid.fingerprint, blank.fallback, config.digest())
+        reusable = renewal and bid.fingerprint is not None and renewal.inputs == self._inputs
+        self.renewal = renewal if reusable else None
+        self.prepared: Decision | None = None
+        self.outcome: Decision | None = None
+        self.veto: Veto | None = None
+        self.failure: str | None = None
+        self.paused = self.voted = self.has_room = False
+        self._readings: deque[float] = deque(maxlen=_READINGS)
+
+    def release(self, veto: Veto | None) -> None:
+        """Allow the protocol to vote: for the prepared decision, or against it if there is a veto."""
+        self.paused, self.veto = False, veto
+
+    def run(self, agent: AgentConfig, resume: Any = None) -> Protocol:
+        """Make one attempt at the decision, reading the clock before each round."""
+        if self.voted:
+            # Others may have confirmed the first vote. A second would pool the same fallback share twice.
+            raise AgentError("the participants changed during the vote")
+        self.paused, self.failure = False, None
+        phases = self._decide(agent)
+        try:
+            say = next(phases)
+            while True:
+                self._readings.append(self._clock())
+                say = phases.send((yield say))
+        except StopIteration:
+            return
+        except (NoDecision, TooFew) as error:
+            self.failure = str(error)
+        finally:
+            phases.close()
+
+    def _decide(self, agent: AgentConfig) -> Protocol:
+        config, renewal, fallback = self._config, self.renewal, self._blank.fallback
+        previous = renewal.token if renewal else -1.0
+        tree, (terms, pool, claims, census) = yield from _aggregate(
+            agent.agent,
+            self._bid.terms,
+            Terms(fallback),
+            Terms(maximum(fallback, config.fallback_of(agent.agent))),
+            Terms((_hash_name(agent.agent),), (self._token, len(agent.absent), previous, -previous)),
+        )
+        # All participants had started the round one diameter ago before any of them got here. If one of the
+        # earlier clock readings exceeds one of the later ones, the clocks differ by at least that much.
+        clocks = Terms(maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock()))
+        token, absent, highest, negated_lowest = census.maxima
+        roll = RollCall(tree.agents, pool.sums, terms)
+        everybody = census.sums[0] == sum(map(_hash_name, config.neighbours))
+        self._check_participants(roll, complete=everybody and not absent)
+        self.has_room = everybody and config.describe_excess(claims.sums) is None
+
+        if renewal and highest == -negated_lowest and roll.members == renewal.members:
+            proposal, method = renewal.proposal, "renewed"
+        else:
+            proposal, method = (yield from self._bid.play(agent, roll)), "computed"
+        name = f"{self._blank.number}.{agent.epoch}.{tree.root}.{int(token):012x}"
+        self.prepared = prepared = self._prepare(proposal, id=name, members=roll.members, method=method)
+        self.paused = True
+        yield Say(kind="prepare")
+
+        self.voted = True
+        faults, verdict = yield from self._vote(agent.agent, roll, proposal, clocks)
+        self.renewal = None if faults else Renewal(token, roll.members, self._inputs, proposal)
+        self.outcome = replace(
+            prepared,
+            status="fallback" if faults else "confirmed",
+            reason="; ".join(faults) or None,
+            verdict=verdict,
+        )
+
+    def _check_participants(self, roll: RollCall, *, complete: bool) -> None:
+        if roll.members < 2:
+            raise NoDecision("no neighbour takes part")
+        if self._config.fallback is None and not complete:
+            raise NoDecision("a network without fallback shares needs every member and edge")
+        if excess := self._config.describe_excess(roll.pool):
+            raise NoDecision(f"the members' network files disagree about fallback shares: {excess}")
+
+    def _prepare(self, proposal: Proposal, **fields: Any) -> Decision:
+        if len(proposal.steps) != self._config.size or any(steps < 0 for steps in proposal.steps):
+            raise AgentError(f"the mechanism returned an invalid share of {proposal.steps} steps")
+        share = tuple(map(self._config.amount_of, proposal.steps))
+        return replace(
+            self._blank,
+            status="unconfirmed",
+            reason="the outcome of the vote is unknown",
+            share=share,
+            limit=minimum(share, self._blank.fallback),
+            price=tuple(map(float, proposal.price)),
+            payment=proposal.payment,
+            result=_as_stored(proposal.result),
+            **fields,
+        )
+
+    def _vote(
+        self, member: str, roll: RollCall, proposal: Proposal, clocks: Terms
+    ) -> Generator[Say, Heard, tuple[list[str], dict[str, Any]]]:
+        """Return the reasons to reject the decision, and the measurements. All participants get the same."""
+        config = self._config
+        _, (terms, votes, clocks) = yield from _aggregate(
+            member, proposal.terms, Terms(proposal.steps, tuple(self.veto is veto for veto in Veto)), clocks
+        )
+        verdict = self._bid.judge(roll, terms)
+        faults = [veto.value for veto, cast in zip(Veto, votes.maxima, strict=True) if cast]
+        skew = max(0.0, sum(clocks.maxima))
+        figures = {**verdict.figures, "clock_skew": skew}
+        if config.size:
+            figures |= {"pool": roll.pool, "allocated": [config.amount_of(steps) for steps in votes.sums]}
+            if skew > config.guard / 2:
+                faults.append(
+                    f"the members' clocks differ by at least {skew:.3g} s, over half the guard time"
+                )
+            if self._exceeds(votes.sums, roll.pool):
+                faults.append("the shares exceed the sum of the participants' fallback shares")
+        return [*faults, *verdict.faults], _as_stored(figures)
+
+    def _exceeds(self, steps: Vector, pool: Vector) -> bool:
+        return any(used > self._config.count_steps(amount) for used, amount in zip(steps, pool, strict=True))
+
+
+def _aggregate(member: str, *groups: Terms) -> Generator[Say, Heard, tuple[ConvergecastResult, list[Terms]]]:
+    """Aggregate several groups of numbers in one convergecast. Return its result and each group's totals."""
+    tree = yield from convergecast(
+        member, [x for group in groups for x in group.sums], [x for group in groups for x in group.maxima]
+    )
+    sums, maxima = iter(tree.total), iter(tree.maxima)
+    return tree, [
+        Terms(tuple(islice(sums, len(group.sums))), tuple(islice(maxima, len(group.maxima))))
+        for group in groups
+    ]
+
+
+def _hash_name(member: str) -> int:
+    """Return a positive 40-bit hash. The sum of these hashes identifies a set of members."""
+    return 1 + int.from_bytes(hashlib.sha256(member.encode()).digest()[:5])
+
+
+def _as_stored(data: object) -> Any:
+    """Return JSON data as the ledger will restore it, with lists for tuples."""
+    return json.loads(json.dumps(data))

@@ -1,0 +1,54 @@
+"""Learn the outcomes of unconfirmed decisions from neighbours who took part in them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.node._standing.wire import MOST_QUERIES
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.ledger import Ledger
+    from vicinal.node._standing.wire import Outcome
+
+_HALF = MOST_QUERIES // 2
+
+
+class CatchUp:
+    """The ledger lookups for asking and answering queries about outcomes."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._cursor: int | None = None
+
+    def select_queries(self) -> list[Decision]:
+        """Return the newest unconfirmed decisions and some older ones. Repeated calls cycle through all."""
+        newest = self._ledger.unconfirmed(_HALF)
+        if len(newest) < _HALF:
+            return newest
+        older = self._ledger.unconfirmed(_HALF, newest[-1].number if self._cursor is None else self._cursor)
+        self._cursor = older[-1].number if len(older) == _HALF else None
+        return newest + older
+
+    def find_answers(self, queries: Sequence[tuple[int, str]]) -> list[Decision]:
+        """Return the queried decisions whose outcome this member knows."""
+        found = (self._find(number, name) for number, name in queries)
+        return [decision for decision in found if decision and decision.status != "unconfirmed"]
+
+    def resolve(self, outcome: Outcome, neighbour: str) -> Decision | None:
+        """Return the unconfirmed decision that an outcome refers to, with its final status; or None."""
+        decision = self._find(outcome.number, outcome.id)
+        if decision is None or decision.status != "unconfirmed":
+            return None
+        if outcome.confirmed:
+            return replace(decision, status="confirmed", reason=None, verdict=outcome.verdict)
+        reason = f"neighbour {neighbour} reports that the vote failed"
+        return replace(decision, status="fallback", reason=reason, verdict=outcome.verdict)
+
+    def _find(self, number: int, name: str) -> Decision | None:
+        # Compare the id too: each part of a partitioned network makes its own decision with this number.
+        decision = self._ledger.get(number)
+        return decision if decision is not None and decision.id == name else None

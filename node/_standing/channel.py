@@ -1,0 +1,208 @@
+"""A member's communication with its neighbours, which outlasts the drivers of individual decisions."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict, deque
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import topics
+from vicinal.broker.codec import AGAIN_LIMIT, Malformed
+from vicinal.node._standing import wire
+from vicinal.node._standing.driver import DecisionDriver
+from vicinal.node.driver.states import GONE
+from vicinal.node.process.switchboard import Dispatcher
+from vicinal.node.protocol import AgentConfig
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from vicinal.node._standing.ballot import Ballot
+    from vicinal.node._standing.config import NetworkConfig
+
+
+def map_topics(network: str, member: str, neighbours: Iterable[str]) -> dict[str, str]:
+    """Return topic -> sender for every topic that a member reads."""
+    senders = {topics.status(network, member): member}
+    for j in neighbours:
+        names = topics.status(network, j), topics.say(network, j), topics.to(network, j, member)
+        senders |= dict.fromkeys(names, j)
+    return senders
+
+
+class Channel:
+    """The filter between the broker and the driver of the current decision.
+
+    The driver receives a neighbour's messages only after that neighbour has announced the same message
+    format, rules and decision number, and that it knows of the edge. Any other neighbour is merely absent.
+
+    Args:
+        member: this member's name.
+        nonce: the identifier of this process.
+        publish: sends (topic, payload) to the broker.
+        monotonic: returns monotonic seconds.
+        on_catch_up: handles (neighbour, payload) for queries and answers about earlier decisions.
+        on_problem: is given (subject, text) for an incompatible neighbour, and (subject, None) otherwise.
+    Attributes:
+        rejected: the number of dropped messages, by reason.
+        failure: the error that ended the member's part in the current decision, or None.
+    """
+
+    def __init__(
+        self,
+        member: str,
+        nonce: str,
+        publish: Callable[[str, bytes], object],
+        monotonic: Callable[[], float],
+        on_catch_up: Callable[[str, bytes], None],
+        on_problem: Callable[[str, str | None], None],
+    ) -> None:
+        self._member, self._nonce, self._publish, self._monotonic = member, nonce, publish, monotonic
+        self._on_catch_up, self._on_problem = on_catch_up, on_problem
+        self.rejected: Counter[str] = Counter()
+        self.failure: str | None = None
+        self.neighbours: tuple[str, ...] = ()
+        self._compatible: set[str] = set()
+        self._mismatches: dict[str, str] = {}
+        # Announcements of the next decision, from neighbours whose clocks are slightly ahead.
+        self._ahead: dict[str, wire.Announcement] = {}
+        # Messages that arrived before their sender's announcement.
+        self._early: dict[str, deque[tuple[str, bytes]]] = defaultdict(lambda: deque(maxlen=2))
+
+    def begin(self, config: NetworkConfig, number: int, ballot: Ballot | None) -> None:
+        """Start a decision's driver. Without a ballot, tell the neighbours not to wait for this member."""
+        self._network, self._number, self._digest, self.failure = config.name, number, config.digest(), None
+        self.neighbours = neighbours = tuple(sorted(config.neighbours.get(self._member, ())))
+        self._senders = map_topics(config.name, self._member, neighbours)
+        self._compatible.clear()
+        self._early.clear()
+        for removed in sorted(self._mismatches.keys() - set(neighbours)):
+            self._set_mismatch(removed, None)
+        agent = AgentConfig(
+            *(self._member, config.name, neighbours, neighbours, {}, {}),
+            record_every=0,
+            on_down="continue",
+            grace=config.grace,
+            seal=f"{wire.WIRE}.{self._digest}.{number}",
+        )
+        self.driver = DecisionDriver(agent, ballot, self._send, self._monotonic, self._nonce)
+        self.driver.rejected = self.rejected
+        self._dispatcher = Dispatcher(agent.voice, [self.driver])
+        if ballot is None:
+            self.driver.quit()
+        else:
+            self.driver.hello()
+        ahead, self._ahead = self._ahead, {}
+        for sender, announcement in ahead.items():
+            if sender in neighbours and announcement.number == number:
+                self._receive_announcement(sender, announcement)
+
+    def send_to(self, neighbour: str, payload: bytes) -> None:
+        """Send a direct message that is not part of a round."""
+        self._publish(topics.to(self._network, self._member, neighbour), payload)
+
+    def _send(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
+        # Statuses are not retained, because each is valid for one decision only.
+        if topic == self.driver.announcer.topic:
+            payload = wire.Announcement(self._number, self._digest, self.neighbours, payload).pack()
+        self._publish(topic, payload)
+
+    def deliver(self, topic: str, payload: bytes) -> None:
+        """Handle a message from the broker. Malformed messages are counted and dropped."""
+        sender = self._senders.get(topic)
+        if sender is None or len(payload) > AGAIN_LIMIT:
+            self.rejected["stranger" if sender is None else "oversized"] += 1
+            return
+        try:
+            if topic == topics.status(self._network, sender):
+                self._receive_announcement(sender, wire.Announcement.unpack(payload))
+            elif wire.is_catch_up(payload):
+                self._on_catch_up(sender, payload)
+            elif sender not in self._compatible:
+                self.rejected["unannounced"] += 1
+                self._early[sender].append((topic, payload))
+            elif not self._is_latecomer(sender):
+                self._drive(self._dispatcher.deliver, topic, payload)
+        except Malformed as error:
+            self.rejected[error.kind] += 1
+        except wire.WireMismatch as error:
+            self.rejected["other-format"] += 1
+            self._set_mismatch(sender, str(error))
+
+    def _receive_announcement(self, sender: str, announcement: wire.Announcement) -> None:
+        lead = announcement.number - self._number
+        if sender == self._member:
+            self._drive(self.driver.receive_status, sender, announcement.status)
+        elif lead == 1:
+            self._ahead[sender] = announcement
+        elif lead == -1:
+            self.rejected["foreign-run"] += 1
+        elif mismatch := self._find_mismatch(announcement):
+            self.rejected["incompatible"] += 1
+            self._set_mismatch(sender, mismatch)
+        else:
+            self._set_mismatch(sender, None)
+            self._compatible.add(sender)
+            if not self._is_latecomer(sender):
+                self._drive(self.driver.receive_status, sender, announcement.status)
+            for topic, payload in self._early.pop(sender, ()):
+                self.rejected["unannounced"] -= 1
+                self.deliver(topic, payload)
+
+    def _find_mismatch(self, announcement: wire.Announcement) -> str | None:
+        if announcement.digest != self._digest:
+            return (
+                f"uses other rules (digest {announcement.digest!r}, here {self._digest!r}); "
+                "compare the network files"
+            )
+        if announcement.number != self._number:
+            direction = "ahead of" if announcement.number > self._number else "behind"
+            return f"has a clock that is over an interval {direction} this member's; synchronise the clocks"
+        if self._member not in announcement.links:
+            return f"has no edge to {self._member} in its network file"
+        return None
+
+    def _set_mismatch(self, neighbour: str, text: str | None) -> None:
+        subject = f"neighbour {neighbour}"
+        if text is None:
+            self._mismatches.pop(neighbour, None)
+        else:
+            self._mismatches[neighbour] = f"{subject} {text}"
+        self._on_problem(subject, self._mismatches.get(neighbour))
+
+    def _is_latecomer(self, neighbour: str) -> bool:
+        """Return whether readmitting this neighbour would abort a vote that is already under way."""
+        ballot = self.driver.ballot
+        return ballot is not None and ballot.voted and neighbour in self.driver.neighbours.absent
+
+    def explain_failure(self) -> str:
+        """Return why the current decision has no outcome, naming any incompatible neighbours."""
+        ballot = self.driver.ballot
+        awaited = ", ".join(self.driver.waiting_for()) if self.driver.announcer.echoed else "the broker"
+        timeout = f"out of time while waiting for {awaited}" if awaited else "out of time"
+        cause = self.failure or (ballot.failure if ballot else None) or timeout
+        return "; ".join([cause, *self._mismatches.values()])
+
+    @property
+    def deadline(self) -> float:
+        """The monotonic time at which ``tick`` is due. A member that has finished voting needs no timer."""
+        driver = self.driver
+        return math.inf if driver.state is GONE and driver.ballot and driver.ballot.voted else driver.deadline
+
+    def tick(self) -> None:
+        """Run the driver's timers if they are due."""
+        if (now := self._monotonic()) >= self.deadline:
+            self._drive(self.driver.tick, now)
+
+    def resume(self) -> None:
+        """Continue the protocol after the ballot has been released."""
+        self._drive(self.driver.keeper.advance)
+
+    def _drive(self, action: Callable[..., None], *arguments: Any) -> None:
+        """Call the driver. An error ends the member's part in this decision, but not the member."""
+        try:
+            action(*arguments)
+        except AgentError as error:
+            self.failure = str(error)
+            self.driver.quit()

@@ -1,0 +1,64 @@
+"""The driver for one decision, which can pause the protocol before the vote."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.driver.agent import Agent
+from vicinal.node.driver.rounds import RoundSynchroniser
+from vicinal.node.protocol import Say
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.broker.codec import Message
+    from vicinal.node._standing.ballot import Ballot
+    from vicinal.node.driver.agent import Publish
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+
+class _PausingSynchroniser(RoundSynchroniser):
+    """A synchroniser that completes no round while the ballot is paused. Heartbeats continue."""
+
+    agent: DecisionDriver
+
+    def _all_accepted(self) -> bool:
+        ballot = self.agent.ballot
+        return not (ballot and ballot.paused) and super()._all_accepted()
+
+    def buffered(self) -> list[Message]:
+        """Return the messages received for the current round."""
+        return list(self._now.values())
+
+
+class DecisionDriver(Agent):
+    """A driver that runs a ballot. Without a ballot, it serves only to announce the member's absence."""
+
+    keeper: _PausingSynchroniser
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        ballot: Ballot | None,
+        publish: Publish,
+        clock: Callable[[], float],
+        nonce: str,
+    ) -> None:
+        self.ballot = ballot
+        super().__init__(config, ballot.run if ballot else _abstain, publish, clock, nonce)
+
+    def make_keeper(self) -> _PausingSynchroniser:
+        """Create a synchroniser that respects the ballot's pause."""
+        return _PausingSynchroniser(self)
+
+    def go_on_without(self, who: dict[str, str]) -> None:
+        """Exclude neighbours, but keep the others' first messages to avoid waiting for retransmissions."""
+        early = [] if self.joined else self.keeper.buffered()
+        super().go_on_without(who)
+        for message in early:
+            if message.src in self.peers and message.epoch == self.epoch:
+                self.keeper.take(message)
+
+
+def _abstain(config: AgentConfig, resume: Any) -> Protocol:
+    yield Say(kind="abstain")

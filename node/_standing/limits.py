@@ -1,0 +1,84 @@
+"""A member's limit in each interval, from which its schedules are built."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.node._standing.pool import Vector
+    from vicinal.node._standing.schedule import Steps
+
+# The number of decisions in a schedule: the next, the current, the previous (for a device whose clock is
+# behind), and the one before that (it bounds the limit during the previous interval's guard time).
+KEPT = 4
+
+
+def minimum(*vectors: Vector) -> Vector:
+    """Return the elementwise minimum."""
+    return tuple(map(min, zip(*vectors, strict=True)))
+
+
+def maximum(*vectors: Vector) -> Vector:
+    """Return the elementwise maximum."""
+    return tuple(map(max, zip(*vectors, strict=True)))
+
+
+@dataclass(slots=True)
+class Limits:
+    """The limits of a member's latest decisions, and its fallback share for all other intervals.
+
+    Only newer entries displace old ones. If entries expired with time, a jump of the member's clock would
+    remove a limit that its device must still follow.
+
+    Attributes:
+        fallbacks: (first decision number, fallback share) for the latest changes, in ascending order.
+        decided: decision number -> limit, in the order in which the decisions were made.
+        blocked: the intervals whose limit is zero because a lost ledger may have held a vote on them.
+    """
+
+    fallbacks: list[tuple[int, Vector]]
+    decided: dict[int, Vector] = field(default_factory=dict)
+    blocked: list[int] = field(default_factory=list)
+
+    def fallback_at(self, number: int) -> Vector:
+        """Return the fallback share in an interval."""
+        return next(
+            (share for first, share in reversed(self.fallbacks) if first <= number), self.fallbacks[0][1]
+        )
+
+    def limit_of(self, number: int) -> Vector:
+        """Return the limit in an interval."""
+        limit = self.decided.get(number) or self.fallback_at(number)
+        return (0.0,) * len(limit) if number in self.blocked else limit
+
+    def set_limit(self, number: int, limit: Vector) -> None:
+        """Record the limit that a decision imposes."""
+        self.decided[number] = limit
+        if len(self.decided) > KEPT:
+            del self.decided[next(iter(self.decided))]
+            self.blocked.clear()
+
+    def set_fallback(self, first: int, share: Vector) -> None:
+        """Set the fallback share for all intervals from number ``first`` on."""
+        earlier = [change for change in self.fallbacks if change[0] < first]
+        unchanged = earlier and earlier[-1][1] == share
+        self.fallbacks = earlier if unchanged else [*earlier[-KEPT:], (first, share)]
+
+    def cap_fallback(self, first: int, share: Vector) -> None:
+        """Lower the fallback share to at most ``share`` from interval ``first`` on."""
+        self.set_fallback(first, minimum(share, self.fallback_at(first), self.fallbacks[-1][1]))
+
+    def build_steps(self, interval: float, guard: float) -> Steps:
+        """Return a schedule in which limits fall at the start of an interval and rise ``guard`` s later."""
+        numbers = {*self.decided, *self.blocked}
+        numbers |= {number + 1 for number in numbers} | {first for first, _ in self.fallbacks[1:]}
+        steps = [(0.0, self.fallbacks[0][1])]
+        for number in sorted(numbers):
+            start, limit = float(number * interval), self.limit_of(number)
+            for step in ((start, minimum(self.limit_of(number - 1), limit)), (start + guard, limit)):
+                if step[0] <= 0:
+                    steps[0] = (0.0, step[1])
+                elif step[1] != steps[-1][1]:
+                    steps.append(step)
+        return tuple(steps)

@@ -1,0 +1,378 @@
+"""One member of a standing network, without sockets, threads or an event loop."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import deque
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._standing import wire
+from vicinal.node._standing.account import Account
+from vicinal.node._standing.ballot import Ballot
+from vicinal.node._standing.catch_up import CatchUp
+from vicinal.node._standing.channel import Channel, map_topics
+from vicinal.node._standing.clock import IntervalClock
+from vicinal.node._standing.decision import Decision
+from vicinal.node._standing.inputs import InputUpdate
+from vicinal.node._standing.ledger import LedgerError
+from vicinal.node._standing.participation import DEVICE_SILENT, Participation, acknowledgement_timeout
+from vicinal.node._standing.pool import InputError, NoDecision, Occasion
+from vicinal.node.protocol._user_code import locate
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.node._standing.account import Done, Submit
+    from vicinal.node._standing.config import NetworkConfig
+    from vicinal.node._standing.ledger import Ledger
+    from vicinal.node._standing.pool import Pool, Vector
+    from vicinal.node._standing.schedule import Schedule
+
+_RAISE_PENDING = (
+    "the higher fallback share applies once all members of this network file "
+    "have confirmed a decision with shares that leave room for it"
+)
+
+
+def write_inline(job: Callable[[], None], done: Done) -> None:
+    """Run a ledger write in the calling thread, then report its error or None."""
+    try:
+        job()
+    except LedgerError as error:
+        done(error)
+    else:
+        done(None)
+
+
+class Member:
+    """A state machine that makes one decision per interval with its neighbours.
+
+    Subscribe to ``subscriptions()``, pass messages to ``deliver``, and call ``tick`` at ``deadline``. Any
+    call and any completed write can change the deadline. Use one thread. Callbacks may call the member; the
+    constructor calls none of them.
+
+    Args:
+        config: the public terms.
+        name: this member's name.
+        pool: the mechanism, with the owner's base input.
+        ledger: this member's ledger, which the caller closes.
+        publish: sends (topic, payload) to the broker without blocking.
+        clock: returns Unix time, which numbers the decisions.
+        monotonic: returns monotonic seconds, for all timers.
+        device: whether each vote must wait until ``acknowledge`` is called for the newest schedule.
+        on_schedule: receives each new schedule, repeatedly while it is unacknowledged.
+        on_decision: receives each decision, and receives an unconfirmed one again when its outcome is known.
+        on_problem: receives (subject, text) when a problem arises and (subject, None) when it ends.
+        submit: is given (job, done) for each ledger write. It must run the jobs in order, in any thread, and
+            after each call ``done`` with the exception or None in the member's thread.
+        random_bytes: returns the given number of secret random bytes.
+    Attributes:
+        config: the terms in force.
+        problems: subject -> description of each current problem.
+        rejected: the number of dropped messages, by reason.
+    Raises:
+        ValueError: if the member is unknown, its base input is invalid, or the ledger is not its own.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        name: str,
+        pool: Pool,
+        ledger: Ledger,
+        *,
+        publish: Callable[[str, bytes], object],
+        clock: Callable[[], float] = time.time,
+        monotonic: Callable[[], float] = time.monotonic,
+        device: bool = False,
+        on_schedule: Callable[[Schedule], object] = lambda schedule: None,
+        on_decision: Callable[[Decision], object] = lambda decision: None,
+        on_problem: Callable[[str, str | None], object] = lambda subject, text: None,
+        submit: Submit = write_inline,
+        random_bytes: Callable[[int], bytes] = os.urandom,
+    ) -> None:
+        if name not in config.neighbours:
+            raise ValueError(f"{name!r} is not a member of the network {config.name!r}")
+        ledger.check_owner(config, name)
+        pool.check_input({})
+        self.config, self.name, self.ledger, self._pool = config, name, ledger, pool
+        self.problems: dict[str, str] = {}
+        self._on_schedule, self._on_decision, self._on_problem = on_schedule, on_decision, on_problem
+        self._submit, self._random_bytes = submit, random_bytes
+        # If two processes run one member, the driver with the larger nonce withdraws: the later process.
+        nonce = f"{max(0, int(clock())):09x}{random_bytes(6).hex()}"
+        self._clock = IntervalClock(clock, monotonic)
+        self._account = Account(config, ledger, self._write, clock(), nonce, device=device)
+        self._channel = Channel(name, nonce, publish, monotonic, self._receive_catch_up, self._set_problem)
+        self.rejected = self._channel.rejected
+        self._catch_up = CatchUp(ledger)
+        self._participation: Participation | None = None
+        self._pending_terms: list[tuple[NetworkConfig, Pool]] = []
+        self._events: deque[Callable[[], object]] = deque()
+        self._busy = self._closed = False
+
+    @property
+    def schedule(self) -> Schedule:
+        """The newest schedule. Its limits are empty if the network pools no resource."""
+        return self._account.sender.schedule
+
+    @property
+    def reserved(self) -> Vector:
+        """The largest fallback share of this member that its device or a decision may still be using."""
+        return self._account.state.reserved
+
+    @property
+    def deadline(self) -> float:
+        """The monotonic time at which ``tick`` is next due."""
+        now = self._clock.monotonic()
+        if self._closed or self._clock.number is None:
+            return float("inf") if self._closed else now
+        due = min(
+            now + self._clock.remaining(self.config), self._channel.deadline, self._account.sender.deadline
+        )
+        return max(now, min(due, self._participation.deadline) if self._participation else due)
+
+    def subscriptions(self) -> list[str]:
+        """Return the topics to subscribe to. They can change with ``reload``."""
+        configs = [self.config, *(config for config, _ in self._pending_terms)]
+        neighbours = {j for config in configs for j in config.neighbours.get(self.name, ())}
+        return list(map_topics(self.config.name, self.name, sorted(neighbours)))
+
+    def deliver(self, topic: str, payload: bytes) -> None:
+        """Handle a message from the broker. Malformed messages are counted and dropped."""
+        self._handle(partial(self._channel.deliver, topic, payload))
+
+    def tick(self) -> None:
+        """Run the timers that are due."""
+        self._handle(self._channel.tick)
+
+    def reconnected(self) -> None:
+        """Send the schedule and the latest messages again, after a new connection to the broker."""
+        self._account.sender.deadline = self._clock.monotonic()
+        self._handle(lambda: self._channel.driver.reconnected())
+
+    def acknowledge(self, schedule_id: str) -> None:
+        """Record that the device holds this schedule. Only the id of the newest schedule counts."""
+
+        def record() -> None:
+            if reason := self._account.sender.acknowledge(schedule_id):
+                self.rejected[reason] += 1
+            else:
+                self._set_problem("device", None)
+
+        self._handle(record)
+
+    def set_input(self, update: Mapping[str, Any], on_stored: Done | None = None) -> int:
+        """Replace the previous update of the base input, and return the first decision number that uses it.
+
+        Args:
+            update: keys of the input, and optionally ``tag`` and ``expires``.
+            on_stored: is called with None once the update is on disk, or with the error. The update applies
+                in either case.
+        Raises:
+            InputError: if the update is invalid. The previous one then stays in force.
+        """
+        parsed = InputUpdate.parse(update)
+        first = self.config.number_at(self._clock.wall()) + 1
+        pools = [
+            self._pool,
+            *(pool for config, pool in self._pending_terms if config.first_decision <= first),
+        ]
+        pools[-1].check_input(parsed.values)
+
+        def store() -> None:
+            self._account.state.update = parsed
+            self._account.store(None, on_stored)
+
+        self._handle(store)
+        return first
+
+    def reload(self, config: NetworkConfig, pool: Pool | None = None) -> None:
+        """Use new terms from the next decision on, or from ``config.first_decision`` if that is later.
+
+        A member that the new terms omit stops taking part and lowers its fallback share to zero.
+
+        Args:
+            config: the new terms. They replace pending terms that would apply at the same time or later.
+            pool: the mechanism under the new terms; None keeps the current one.
+        Raises:
+            ValueError: if the name, interval or resources differ, or the base input is no longer valid.
+        """
+        self.ledger.check_owner(config, self.name)
+        if pool is not None:
+            pool.check_input({})
+        earlier = [terms for terms in self._pending_terms if terms[0].first_decision < config.first_decision]
+        self._pending_terms = [*earlier, (config, pool or self._pool)]
+
+    def close(self) -> None:
+        """Leave the current decision and stop. Let the submitted writes finish before closing the ledger."""
+
+        def stop() -> None:
+            self._closed = True
+            self._channel.driver.quit()
+            if self._participation:
+                self._participation.abandon("the agent was stopped")
+
+        if self._clock.number is None:
+            self._closed = True
+        self._handle(stop)
+
+    # Event handling
+
+    def _handle(self, event: Callable[[], object], *, after_close: bool = False) -> None:
+        """Process an event and its consequences. Events that callbacks cause wait for their turn."""
+        if self._closed and not after_close:
+            return
+        self._events.append(event)
+        if self._busy:
+            return
+        self._busy = True
+        try:
+            while self._events:
+                # Check the time first, so that no vote is cast after the decision's interval has begun.
+                number = self.config.number_at(self._clock.wall())
+                if number != self._clock.number and not self._closed:
+                    self._begin(number)
+                self._events.popleft()()
+                if self._participation:
+                    self._participation.advance()
+                self._send_schedule()
+                self._account.release_reserve(number)
+        finally:
+            self._busy = False
+
+    def _write(self, job: Callable[[], None], done: Done) -> None:
+        def finish(error: BaseException | None) -> None:
+            self._set_problem("ledger", None if error is None else str(error))
+            done(error)
+
+        self._submit(job, lambda error: self._handle(partial(finish, error), after_close=True))
+
+    def _send_schedule(self) -> None:
+        sender, now = self._account.sender, self._clock.monotonic()
+        if now >= sender.deadline:
+            timeout = acknowledgement_timeout(self.config)
+            sender.mark_sent(now, timeout)
+            if sender.waited(now) >= timeout:
+                self._set_problem("device", DEVICE_SILENT)
+            if self.config.size:
+                self._on_schedule(sender.schedule)
+
+    def _report(self, decision: Decision) -> None:
+        self._send_schedule()
+        self._on_decision(decision)
+
+    def _set_problem(self, subject: str, text: str | None) -> None:
+        if self.problems.get(subject) != text:
+            if text is None:
+                del self.problems[subject]
+            else:
+                self.problems[subject] = text
+            self._on_problem(subject, text)
+
+    # The start of a decision
+
+    def _begin(self, number: int) -> None:
+        """Conclude the previous decision, and take part in this one if that is safe."""
+        account, clock = self._account, self._clock
+        if self._participation:
+            self._participation.abandon()
+            self._channel.driver.conversation.close()
+        while self._pending_terms and self._pending_terms[0][0].first_decision <= number:
+            self.config, self._pool = self._pending_terms.pop(0)
+        irregularity = clock.advance(number, self.config)
+        if irregularity and account.is_new and clock.began - clock.created < 3 * self.config.interval:
+            account.block(number)  # the clock may have been wrong when the ledger was created
+        account.begin(self.config, number)
+        self._participation = self._enter(number, irregularity)
+        self._channel.begin(self.config, number, self._participation.ballot if self._participation else None)
+        self._send_queries()
+
+    def _enter(self, number: int, irregularity: str | None) -> Participation | None:
+        """Return the member's participation in a decision, or record why it stays out and return None."""
+        config, account, limits = self.config, self._account, self._account.state.limits
+        try:
+            existing = self.ledger.get(number)
+        except LedgerError as error:
+            self._set_problem("ledger", str(error))
+            return None
+        if self._clock.repeated or (existing and existing.id is not None):
+            if not irregularity:
+                self._set_problem("clock", "the clock was set back; intervals are not decided a second time")
+            account.store(None)
+            return None
+        self._set_problem("clock", None)
+        start, fallback = float(number * config.interval), limits.fallback_at(number)
+        waiting = number >= config.first_decision and fallback != config.fallback_of(self.name)
+        self._set_problem("fallback", _RAISE_PENDING if waiting else None)
+        update = account.state.update if account.state.update.applies_at(start) else InputUpdate()
+        blank = Decision(
+            number, start, "fallback", limit=limits.limit_of(number), fallback=fallback, tag=update.tag
+        )
+        if not (reason := self._find_obstacle(number) or irregularity):
+            try:
+                return self._participate(blank, update)
+            except (NoDecision, InputError) as error:
+                reason = str(error)
+            except Exception as error:  # an error in an owner's utility must not stop the schedules
+                reason = f"the input could not be evaluated: {type(error).__name__}: {error}{locate(error)}"
+        account.conclude(replace(blank, reason=reason), self._report)
+        return None
+
+    def _find_obstacle(self, number: int) -> str | None:
+        """Return why the member cannot vote on this decision. It then lets the others decide without it."""
+        if self.name not in self.config.neighbours:
+            return "this member has been removed from the network file"
+        if number < self.config.first_decision:
+            return f"the network file applies from decision {self.config.first_decision}"
+        if self.config.size and number in self._account.state.limits.blocked:
+            return "the ledger is new, so the limit is 0 until any earlier vote has expired"
+        return self.problems.get("ledger") or self.problems.get("device")
+
+    def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
+        account, clock = self._account, self._clock
+        try:
+            checked = self._pool.check_input(update.values)
+            self._set_problem("input", None)
+        except InputError as error:
+            self._set_problem(
+                "input", f"the last update is no longer valid, so the base input applies: {error}"
+            )
+            checked, blank = self._pool.check_input({}), replace(blank, tag=None)
+        secret, token = self._random_bytes(32), int.from_bytes(self._random_bytes(6))
+        occasion = Occasion(blank.number, blank.fallback, secret, account.state.memory, account.limit_of)
+        bid = self._pool.prepare(checked, occasion)
+        if bid.memory is not None:
+            account.state.memory = bid.memory
+        renewal = self._participation.ballot.renewal if self._participation else None
+        ballot = Ballot(self.config, blank, bid, token, renewal, clock.wall)
+        return Participation(self.config, blank, ballot, account, self._channel, clock, self._report)
+
+    # Outcomes of unconfirmed decisions
+
+    def _send_queries(self) -> None:
+        try:
+            queries = self._catch_up.select_queries()
+        except LedgerError as error:
+            return self._set_problem("ledger", str(error))
+        for neighbour in self._channel.neighbours if queries else ():
+            self._channel.send_to(neighbour, wire.pack_catch_up(queries))
+
+    def _receive_catch_up(self, neighbour: str, payload: bytes) -> None:
+        queries, outcomes = wire.unpack_catch_up(payload)
+        try:
+            answers = self._catch_up.find_answers(queries)
+            resolved = [self._catch_up.resolve(outcome, neighbour) for outcome in outcomes]
+        except LedgerError as error:
+            return self._set_problem("ledger", str(error))
+        if answers:
+            self._channel.send_to(neighbour, wire.pack_catch_up(answers=answers))
+        current = self._participation
+        for decision in filter(None, resolved):
+            if current is None or current.decision.number != decision.number:
+                self._account.conclude_late(decision, self._report)
+            elif current.ballot.voted and current.decision.id == decision.id and not current.concluded:
+                current.conclude(decision)

@@ -1,0 +1,127 @@
+"""Carry out the side effects of one decision in the order that the capacity guarantee requires."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal.node._standing import wire
+from vicinal.node._standing.ballot import Veto
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.node._standing.account import Account
+    from vicinal.node._standing.ballot import Ballot
+    from vicinal.node._standing.channel import Channel
+    from vicinal.node._standing.clock import IntervalClock
+    from vicinal.node._standing.config import NetworkConfig
+    from vicinal.node._standing.decision import Decision
+
+DEVICE_SILENT = "this member's device has not acknowledged its schedule"
+
+
+def acknowledgement_timeout(config: NetworkConfig) -> float:
+    """Return the longest time in seconds that a vote waits for the device and the ledger."""
+    return min(max(config.grace, config.guard), config.interval / 2)
+
+
+class Participation:
+    """A member's progress through one decision: store, await the device, vote, and record the outcome.
+
+    Args:
+        config: the public terms.
+        blank: the decision that applies if there is no result.
+        ballot: the protocol.
+        account, channel, clock: the member's components.
+        report: is called once, with the decision.
+    Attributes:
+        concluded: whether the decision has been passed to the ledger for reporting.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        blank: Decision,
+        ballot: Ballot,
+        account: Account,
+        channel: Channel,
+        clock: IntervalClock,
+        report: Callable[[Decision], object],
+    ) -> None:
+        self._config, self.decision, self.ballot = config, blank, ballot
+        self._account, self._channel, self._clock, self._report = account, channel, clock, report
+        self.concluded = self._stored = self._queried = False
+        self._write_error: BaseException | None = None
+        self._veto_at = math.inf
+
+    @property
+    def deadline(self) -> float:
+        """The monotonic time at which the member stops waiting and votes against the decision."""
+        return self._veto_at if self.ballot.paused and not self.concluded else math.inf
+
+    def advance(self) -> None:
+        """Do whatever the state of the protocol, the ledger and the device now allows."""
+        ballot, channel = self.ballot, self._channel
+        if self.concluded:
+            return
+        if ballot.prepared is not None and ballot.prepared is not self.decision:
+            self._prepare(ballot.prepared)
+        if ballot.paused:
+            self._vote_when_ready()
+        if ballot.outcome is not None:
+            if ballot.outcome.status == "confirmed" and ballot.has_room:
+                self._account.raise_fallback(ballot.outcome.number + 1)
+            self.conclude(ballot.outcome)
+        elif channel.failure is not None and not self._in_doubt:
+            self.abandon()
+        elif channel.failure is not None and not self._queried:
+            self._queried = True
+            for neighbour in channel.neighbours:
+                channel.send_to(neighbour, wire.pack_catch_up([self.decision]))
+
+    def _prepare(self, decision: Decision) -> None:
+        self.decision, self._stored, self._write_error = decision, False, None
+        # Leave time to tell the others about a veto, so that they can use their whole fallback shares.
+        timeout = min(acknowledgement_timeout(self._config), 0.75 * self._clock.remaining(self._config))
+        self._veto_at = self._clock.monotonic() + timeout
+        self._account.prepare(decision, partial(self._note_write, decision))
+
+    def _note_write(self, decision: Decision, error: BaseException | None) -> None:
+        if decision is self.decision:  # otherwise the participants have changed since this write began
+            self._stored, self._write_error = error is None, error
+
+    def _vote_when_ready(self) -> None:
+        if self._stored and self._account.sender.acknowledged:
+            self.ballot.release(None)
+        elif self._write_error is not None or self._clock.monotonic() >= self._veto_at:
+            self.ballot.release(Veto.DEVICE if self._stored else Veto.LEDGER)
+        else:
+            return
+        self._channel.resume()
+
+    @property
+    def _in_doubt(self) -> bool:
+        """Whether another participant may have confirmed the decision."""
+        return self.ballot.voted and self.ballot.veto is None
+
+    def abandon(self, reason: str | None = None) -> None:
+        """Conclude the decision without the outcome of a vote, unless it is already concluded."""
+        if not self.concluded:
+            decision = replace(self.decision, reason=reason or self._channel.explain_failure())
+            self.conclude(decision if self._in_doubt else replace(decision, status="fallback"))
+
+    def conclude(self, decision: Decision) -> None:
+        """Record and report the decision."""
+        self.concluded = True
+        driver = self._channel.driver
+        if self.ballot.veto is Veto.DEVICE:
+            decision = replace(decision, reason=DEVICE_SILENT)
+        elif self.ballot.veto is Veto.LEDGER:
+            decision = replace(decision, reason=str(self._write_error or "writing the ledger took too long"))
+        seconds = round(self._clock.monotonic() - self._clock.began, 6)
+        self._account.conclude(
+            replace(decision, rounds=driver.conversation.words, seconds=seconds), self._report
+        )

@@ -1,0 +1,65 @@
+"""The part of a member's state that survives a restart."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._standing.inputs import InputUpdate
+from vicinal.node._standing.ledger import LedgerError
+from vicinal.node._standing.limits import Limits
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node._standing.ledger import Ledger
+    from vicinal.node._standing.pool import Vector
+
+
+@dataclass(slots=True)
+class DurableState:
+    """The state that is stored with every write to the ledger.
+
+    Attributes:
+        limits: the recent limits and fallback shares.
+        reserved: the largest fallback share that may still be in use.
+        update: the owner's latest input.
+        memory: the data that the mechanism carries from one decision to the next.
+        revision: the revision of the latest schedule at the time of the write.
+    """
+
+    limits: Limits
+    reserved: Vector
+    update: InputUpdate = field(default_factory=InputUpdate)
+    memory: Mapping[str, Any] | None = None
+    revision: int = 0
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return a snapshot as JSON data, which another thread can write while the state changes."""
+        return {
+            "fallbacks": list(self.limits.fallbacks),
+            "decided": list(self.limits.decided),
+            "blocked": list(self.limits.blocked),
+            "reserved": self.reserved,
+            "update": self.update.as_dict(),
+            "memory": self.memory,
+            "revision": self.revision,
+        }
+
+    @classmethod
+    def load(cls, ledger: Ledger) -> DurableState | None:
+        """Return the stored state, or None for a new ledger. Raise ``LedgerError`` if it is damaged."""
+        if not (data := ledger.load_state()):
+            return None
+        try:
+            limits = Limits(
+                [(first, tuple(share)) for first, share in data["fallbacks"]],
+                {number: entry.limit for number in data["decided"] if (entry := ledger.get(number))},
+                list(data["blocked"]),
+            )
+            update = InputUpdate.parse(data["update"])
+            return cls(limits, tuple(data["reserved"]), update, data["memory"], int(data["revision"]))
+        except (KeyError, TypeError, ValueError) as error:
+            raise LedgerError(
+                f"{ledger.path}: the ledger is damaged ({error!r}); use another state folder"
+            ) from error

@@ -1,0 +1,116 @@
+"""The messages that members exchange in addition to the rounds of a decision.
+
+Each is a MessagePack map with the key ``wire``. Every future format must keep that key, so that members of
+different versions can name the mismatch.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.broker.codec import Malformed
+from vicinal.node.protocol import shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node._standing.decision import Decision
+
+WIRE = 1
+# The most decisions in one query or answer.
+MOST_QUERIES = 16
+
+_NUMBER, _ID = shapes.integer(0, codec.COUNT_LIMIT), shapes.text(1, 160)
+_ANNOUNCEMENT = shapes.row(_NUMBER, shapes.ID, shapes.IDS, shapes.exactly(bytes))
+_QUERIES = shapes.many(shapes.row(_NUMBER, _ID), 0, MOST_QUERIES)
+_OUTCOMES = shapes.many(shapes.row(_NUMBER, _ID, shapes.FLAG, shapes.TEXT), 0, MOST_QUERIES)
+
+
+class WireMismatch(Exception):
+    """A message has another format number."""
+
+
+@dataclass(frozen=True, slots=True)
+class Announcement:
+    """The payload of a member's status topic.
+
+    Attributes:
+        number: the decision that the sender is making.
+        digest: the hash of its public terms.
+        links: its neighbours according to its own network file.
+        status: the encoded status of its driver.
+    """
+
+    number: int
+    digest: str
+    links: tuple[str, ...]
+    status: bytes
+
+    def pack(self) -> bytes:
+        """Encode the announcement."""
+        return codec.pack({"wire": WIRE, "status": (self.number, self.digest, self.links, self.status)})
+
+    @classmethod
+    def unpack(cls, payload: bytes) -> Announcement:
+        """Decode an announcement, or raise ``Malformed`` or ``WireMismatch``."""
+        message = _unpack(payload)
+        if not _ANNOUNCEMENT(message.get("status")):
+            raise Malformed("status", "not a member's status")
+        return cls(*message["status"])
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """A participant's report of whether a decision was confirmed. It contains no share or payment."""
+
+    number: int
+    id: str
+    confirmed: bool
+    verdict: dict[str, Any] | None
+
+
+def is_catch_up(payload: bytes) -> bool:
+    """Return whether a direct message is a small map. Messages of a round are arrays."""
+    return b"\x80" <= payload[:1] <= b"\x8f"
+
+
+def pack_catch_up(queries: Sequence[Decision] = (), answers: Sequence[Decision] = ()) -> bytes:
+    """Encode queries about unconfirmed decisions, and the outcomes of decisions that a neighbour queried."""
+    outcomes = [(d.number, d.id, d.status == "confirmed", json.dumps(d.verdict)) for d in answers]
+    return codec.pack({"wire": WIRE, "queries": [(d.number, d.id) for d in queries], "outcomes": outcomes})
+
+
+def unpack_catch_up(payload: bytes) -> tuple[Sequence[tuple[int, str]], list[Outcome]]:
+    """Return a message's queries as (number, id) and its outcomes. Raise ``Malformed`` or ``WireMismatch``."""
+    message = _unpack(payload)
+    if not _QUERIES(message.get("queries")) or not _OUTCOMES(message.get("outcomes")):
+        raise Malformed("catch-up", "not a list of queries and a list of outcomes")
+    return message["queries"], [
+        Outcome(number, name, confirmed, _parse_verdict(verdict))
+        for number, name, confirmed, verdict in message["outcomes"]
+    ]
+
+
+def _parse_verdict(text: str) -> dict[str, Any] | None:
+    try:
+        verdict = json.loads(text)
+        if verdict is None or (type(verdict) is dict and codec.finite(verdict)):
+            return verdict
+    except (ValueError, RecursionError) as error:
+        raise Malformed("catch-up", f"a verdict is not JSON: {error}") from None
+    raise Malformed("catch-up", "a verdict is not an object with finite numbers")
+
+
+def _unpack(payload: bytes) -> dict[str, Any]:
+    message = codec.unpack(payload)
+    if type(message) is not dict or type(message.get("wire")) is not int:
+        raise Malformed("header", "not a map with a format number")
+    if message["wire"] != WIRE:
+        raise WireMismatch(
+            f"uses message format {message['wire']}, and this member uses {WIRE}; "
+            "install the same version of vicinal"
+        )
+    return message
