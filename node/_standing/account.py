@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from vicinal.node._standing.config import NetworkConfig
     from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.inputs import InputUpdate
     from vicinal.node._standing.ledger import Ledger
     from vicinal.node._standing.pool import Vector
 
@@ -49,6 +50,8 @@ class Account:
         self._limits = self.state.limits
         self._stored_fallback = self._limits.fallbacks[-1]
         self._concluding: set[int] = set()  # the decisions whose final status is being written
+        self._storing_input, self._submitted_input = False, self.state.update
+        self._input_callbacks: list[Done] = []
         if self.is_new:
             self.block(config.number_at(now))
         # Starting from the time in milliseconds keeps revisions growing even if the ledger was lost.
@@ -57,7 +60,7 @@ class Account:
         self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.size > 0)
 
     def block(self, number: int) -> None:
-        """Set the limit to zero in all current intervals up to ``number``, in case a lost ledger held votes."""
+        """Set the limit to zero up to interval ``number``, in case a lost ledger held votes."""
         self._limits.blocked = sorted({*self._limits.blocked, *range(number - KEPT + 1, number + 1)})
 
     def begin(self, config: NetworkConfig, number: int) -> None:
@@ -115,6 +118,31 @@ class Account:
         if decision.number not in self._concluding:
             late = replace(decision, late=True)
             self.store(late, lambda error: report(late) if error is None else None)
+
+    def store_input(self, update: InputUpdate, done: Done | None) -> None:
+        """Adopt and store an input. Inputs that arrive during a write share the next write."""
+        self.state.update = update
+        self._input_callbacks += [done] if done else []
+        if not self._storing_input:
+            self._flush_input()
+
+    def close(self) -> None:
+        """Submit any input that is still waiting to be written."""
+        if self.state.update is not self._submitted_input:
+            self._flush_input()
+
+    def _flush_input(self) -> None:
+        self._submitted_input, callbacks = self.state.update, self._input_callbacks
+        self._storing_input, self._input_callbacks = True, []
+
+        def finish(error: BaseException | None) -> None:
+            self._storing_input = False
+            if self.state.update is not self._submitted_input:
+                self._flush_input()
+            for callback in callbacks:
+                callback(error)
+
+        self.store(None, finish)
 
     def store(self, decision: Decision | None, done: Done | None = None) -> None:
         """Write the current state and optionally a decision. Then call ``done`` with the error or None."""

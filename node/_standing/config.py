@@ -119,7 +119,7 @@ class NetworkConfig:
         return math.floor(amount / self.step * (1 + _ROUNDING))
 
     def amount_of(self, steps: float) -> float:
-        """Return the amount in a whole number of steps, using decimal arithmetic so that it prints cleanly."""
+        """Return the amount in a whole number of steps. Decimal arithmetic makes it print cleanly."""
         return float(Decimal(str(self.step)) * int(steps))
 
     def number_at(self, now: float) -> int:

@@ -66,7 +66,7 @@ def _copy_value(key: str, value: object) -> Any:
         return json.loads(json.dumps(value, default=lambda array: array.tolist()))
     except (AttributeError, TypeError, ValueError, RecursionError):
         raise InputError(
-            f"{key!s:.64}: got a {type(value).__name__} that JSON cannot hold; expected numbers, text or lists"
+            f"{key!s:.64}: got a {type(value).__name__} that JSON cannot hold; expected numbers or lists"
         ) from None
 
 

@@ -182,12 +182,7 @@ class Member:
             *(pool for config, pool in self._pending_terms if config.first_decision <= first),
         ]
         pools[-1].check_input(parsed.values)
-
-        def store() -> None:
-            self._account.state.update = parsed
-            self._account.store(None, on_stored)
-
-        self._handle(store)
+        self._handle(partial(self._account.store_input, parsed, on_stored))
         return first
 
     def reload(self, config: NetworkConfig, pool: Pool | None = None) -> None:
@@ -215,6 +210,7 @@ class Member:
             self._channel.driver.quit()
             if self._participation:
                 self._participation.abandon("the agent was stopped")
+            self._account.close()
 
         if self._clock.number is None:
             self._closed = True

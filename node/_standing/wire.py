@@ -84,7 +84,7 @@ def pack_catch_up(queries: Sequence[Decision] = (), answers: Sequence[Decision] 
 
 
 def unpack_catch_up(payload: bytes) -> tuple[Sequence[tuple[int, str]], list[Outcome]]:
-    """Return a message's queries as (number, id) and its outcomes. Raise ``Malformed`` or ``WireMismatch``."""
+    """Return the queries as (number, id) and the outcomes. Raise ``Malformed`` or ``WireMismatch``."""
     message = _unpack(payload)
     if not _QUERIES(message.get("queries")) or not _OUTCOMES(message.get("outcomes")):
         raise Malformed("catch-up", "not a list of queries and a list of outcomes")

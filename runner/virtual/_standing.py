@@ -1,0 +1,231 @@
+"""A standing network in virtual time: real members and ledgers, with a simulated broker, disks and devices."""
+
+from __future__ import annotations
+
+import math
+import random
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self
+
+from vicinal.broker.virtual import VirtualNetwork
+from vicinal.node._standing.ledger import Ledger, LedgerError
+from vicinal.node._standing.member import Member, write_inline
+from vicinal.runner.virtual._standing_device import VirtualDevice
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.broker.virtual import Fate, VirtualClient
+    from vicinal.node._standing.account import Done
+    from vicinal.node._standing.config import NetworkConfig
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.pool import Pool, Vector
+    from vicinal.node._standing.schedule import Schedule
+
+# The default delay of a message in seconds, as on a local network.
+LATENCY = 0.001
+# Timers fire this many seconds late, so that rounding cannot make them early.
+_TIMER_MARGIN = 1e-6
+
+
+@dataclass(slots=True)
+class Site:
+    """One owner's equipment, which outlasts the member's process. Change the attributes to inject faults.
+
+    Attributes:
+        config, pool: the owner's copy of the terms, and the mechanism with the owner's base input.
+        member, client: the running process and its connection, or None while it is down.
+        skew: seconds by which the clocks of both the member and the device are ahead.
+        jump: further seconds by which the member's clock alone is ahead.
+        write_delay: seconds per ledger write. A crash discards unfinished writes.
+        disk_full: whether ledger writes fail.
+    """
+
+    config: NetworkConfig
+    pool: Pool
+    ledger: Ledger
+    device: VirtualDevice
+    member: Member | None = None
+    client: VirtualClient | None = None
+    skew: float = 0.0
+    jump: float = 0.0
+    write_delay: float = 0.0
+    disk_full: bool = False
+    _disk_idle_at: float = 0.0
+    _timer: float = math.inf
+
+
+class VirtualStandingNetwork:
+    """A deterministic simulation of a standing network. Use it as a context manager to close the ledgers.
+
+    Members skip the decision that is under way when they start. For decision k to be the first with a
+    result, start between ``(k - 2) * interval`` and ``(k - 1) * interval``.
+
+    Args:
+        config: the public terms.
+        pools: the mechanism and base input of each member to start.
+        start: the Unix time at which the simulation begins.
+        seed: the seed for delays and for the members' secrets.
+        fate: the delivery model of ``VirtualNetwork``. It also applies between a member and its device, with
+            the member as both ends and the topic ``schedule`` or ``schedule/ack``.
+        folder: ledgers are stored as ``folder/<member>/ledger.sqlite``. None keeps them in memory.
+        on_decision: is called with (member, decision) for every report.
+        on_limit: is called with (member, limit) whenever a device's limit changes.
+    Attributes:
+        sites: each owner's equipment.
+        peak: for each resource, the largest sum of the devices' limits at any instant so far.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        pools: Mapping[str, Pool],
+        *,
+        start: float,
+        seed: int = 0,
+        fate: Fate = lambda rng, src, dst, topic, now: (LATENCY,),
+        folder: Path | None = None,
+        on_decision: Callable[[str, Decision], object] = lambda member, decision: None,
+        on_limit: Callable[[str, Vector], object] = lambda member, limit: None,
+    ) -> None:
+        self.config, self.fate, self.on_decision, self.on_limit = config, fate, on_decision, on_limit
+        self.broker = VirtualNetwork(seed, lambda *delivery: self.fate(*delivery))
+        self.sites: dict[str, Site] = {}
+        self.peak: Vector = (0.0,) * config.size
+        self._start, self._folder, self._rng = start, folder, random.Random(f"sites {seed}")
+        for name, pool in pools.items():
+            self.add(name, config, pool)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        for site in self.sites.values():
+            site.ledger.close()
+
+    @property
+    def now(self) -> float:
+        """The true Unix time."""
+        return self._start + self.broker.now
+
+    @property
+    def load(self) -> Vector:
+        """The current sum of the devices' limits, for each resource."""
+        limits = [site.device.limit for site in self.sites.values() if site.device.limit]
+        return tuple(math.fsum(limit[index] for limit in limits) for index in range(self.config.size))
+
+    def call_at(self, time: float, action: Callable[[], Any]) -> None:
+        """Run an action at this Unix time, or as soon as possible if that has passed."""
+        self.broker.call_later(max(0.0, time - self.now), action)
+
+    def run_until(self, time: float) -> None:
+        """Simulate up to this Unix time."""
+        reached: list[bool] = []
+        self.call_at(time, lambda: reached.append(True))
+        self.broker.run(lambda: bool(reached), math.inf)
+
+    def run(self, intervals: float) -> None:
+        """Simulate this many intervals."""
+        self.run_until(self.now + intervals * self.config.interval)
+
+    def add(self, name: str, config: NetworkConfig, pool: Pool, skew: float = 0.0) -> None:
+        """Set up an owner's equipment and start its member. Its neighbours must ``reload`` to admit it."""
+        path = None
+        if self._folder is not None:
+            path = self._folder / name / "ledger.sqlite"
+            path.parent.mkdir(parents=True, exist_ok=True)
+        device = VirtualDevice(
+            self.broker, lambda: self.now + self.sites[name].skew, partial(self._measure, name)
+        )
+        self.sites[name] = Site(config, pool, Ledger.open(path, config, name), device, skew=skew)
+        self.restart(name)
+
+    def crash(self, name: str) -> None:
+        """End a member's process without warning, if it is running. Its device keeps its schedule."""
+        site = self.sites[name]
+        if site.client is not None:
+            site.client.abort()
+        site.member, site.client, site._timer = None, None, math.inf
+
+    def restart(self, name: str) -> None:
+        """Start a new process for a member, after crashing any running one."""
+        self.crash(name)
+        site = self.sites[name]
+        site.client = self.broker.connect(name, partial(self._call, site, Member.deliver))
+        site.member = Member(
+            *(site.config, name, site.pool, site.ledger),
+            publish=site.client.publish,
+            clock=lambda: self.now + site.skew + site.jump,
+            monotonic=self.broker.clock,
+            device=True,
+            on_schedule=partial(self._send_schedule, name),
+            on_decision=lambda decision: self.on_decision(name, decision),
+            submit=partial(self._write, site),
+            random_bytes=self._rng.randbytes,
+        )
+        site.client.subscribe(site.member.subscriptions())
+        self._set_timer(site)
+
+    def set_input(self, name: str, update: Mapping[str, Any]) -> int | None:
+        """Call ``Member.set_input`` and return its result. Return None if the member is down."""
+        first: int | None = self._call(self.sites[name], Member.set_input, update)
+        return first
+
+    def reload(self, name: str, config: NetworkConfig, pool: Pool | None = None) -> None:
+        """Give an owner a new network file. A member that is down reads it when it restarts."""
+        site = self.sites[name]
+        if site.member is not None and site.client is not None:
+            site.member.reload(config, pool)
+            site.client.subscribe(site.member.subscriptions())
+        site.config, site.pool = config, pool or site.pool
+
+    def _call(self, site: Site, method: Callable[..., Any], *arguments: Any) -> Any:
+        """Call a method of the site's member if it is running, and update its timer."""
+        result = None if site.member is None else method(site.member, *arguments)
+        self._set_timer(site)
+        return result
+
+    def _set_timer(self, site: Site) -> None:
+        if site.member is not None and (due := site.member.deadline) < site._timer - _TIMER_MARGIN:
+            site._timer = due
+            self.broker.call_later(due - self.broker.now + _TIMER_MARGIN, partial(self._fire, site, due))
+
+    def _fire(self, site: Site, due: float) -> None:
+        if site._timer == due:
+            site._timer = math.inf
+            self._call(site, Member.tick)
+
+    def _write(self, site: Site, job: Callable[[], None], done: Done) -> None:
+        writer = site.member
+
+        def finish() -> None:
+            if site.member is not writer:
+                return
+            if site.disk_full:
+                done(LedgerError("the ledger cannot be written: the disk is full"))
+            else:
+                write_inline(job, done)
+            self._set_timer(site)
+
+        site._disk_idle_at = max(site._disk_idle_at, self.broker.now) + site.write_delay + _TIMER_MARGIN
+        self.broker.call_later(site._disk_idle_at - self.broker.now, finish)
+
+    def _send_schedule(self, name: str, schedule: Schedule) -> None:
+        site = self.sites[name]
+
+        def draw_delays(topic: str) -> Sequence[float]:
+            return self.fate(self._rng, name, name, topic, self.broker.now)
+
+        def arrive() -> None:
+            acknowledge = partial(self._call, site, Member.acknowledge, site.device.receive(schedule))
+            for delay in draw_delays("schedule/ack"):
+                self.broker.call_later(delay, acknowledge)
+
+        for delay in draw_delays("schedule"):
+            self.broker.call_later(delay, arrive)
+
+    def _measure(self, name: str) -> None:
+        self.peak = tuple(map(max, self.peak, self.load))
+        self.on_limit(name, self.sites[name].device.limit)

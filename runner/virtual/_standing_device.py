@@ -1,0 +1,50 @@
+"""A simulated device that follows a member's schedules."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.broker.virtual import VirtualNetwork
+    from vicinal.node._standing.pool import Vector
+    from vicinal.node._standing.schedule import Schedule
+
+
+class VirtualDevice:
+    """A device that follows its newest schedule, whether or not its member is running.
+
+    Args:
+        broker: the virtual network, for its timers.
+        clock: returns the device's own Unix time.
+        on_change: is called after each change of the limit.
+    Attributes:
+        schedule: the schedule with the highest revision so far, or None.
+        limit: the limit in force; empty before the first schedule, while the device is off.
+    """
+
+    def __init__(
+        self, broker: VirtualNetwork, clock: Callable[[], float], on_change: Callable[[], None]
+    ) -> None:
+        self._broker, self._clock, self._on_change = broker, clock, on_change
+        self.schedule: Schedule | None = None
+        self.limit: Vector = ()
+
+    def receive(self, schedule: Schedule) -> str:
+        """Adopt a schedule unless it is outdated. Return the id to acknowledge."""
+        if self.schedule is None or schedule.revision > self.schedule.revision:
+            self.schedule = schedule
+            self._follow(schedule, self._clock())
+        return self.schedule.id
+
+    def _follow(self, schedule: Schedule, now: float) -> None:
+        if schedule is not self.schedule:
+            return
+        if (limit := schedule.limit_at(now)) != self.limit:
+            self.limit = limit
+            self._on_change()
+        if (change := schedule.next_change(now)) < math.inf:
+            self._broker.call_later(max(0.0, change - self._clock()), partial(self._follow, schedule, change))
