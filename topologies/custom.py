@@ -60,7 +60,11 @@ def rule(eta: float) -> str:
 
 
 def utilities(
-    section: CustomFamily, arguments: Mapping[str, Mapping[str, Any]], goods: int, eta: float, folder: Path
+    section: CustomFamily,
+    arguments: Mapping[str, Mapping[str, Any]],
+    goods: int,
+    eta: float,
+    folder: Path | None,
 ) -> dict[str, dict[str, Any]]:
     """Check that the user's utility class works with each agent's arguments, and return each agent's utility
     as plain data.
@@ -72,12 +76,13 @@ def utilities(
         arguments: each agent's arguments for the class.
         goods: the number of goods, K.
         eta: curvatures must lie strictly inside (1/eta, eta).
-        folder: the scenario's folder, which is added to the import path.
+        folder: the scenario's folder, which is added to the import path; None if the class is imported.
 
     Raises:
         Invalid: if the class cannot be imported or instantiated, or fails a test evaluation at x = 0.
     """
-    find_in(folder, "utilities.class", section.class_)
+    if folder is not None:
+        find_in(folder, "utilities.class", section.class_)
     specs = {
         agent: {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
         for agent, own in arguments.items()

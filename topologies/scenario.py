@@ -297,37 +297,13 @@ def resolve(
     if seed is not None:
         data["seed"] = plain(seed)
         origin["seed"] = "--seed"
-    data.setdefault("name", re.sub(r"[^A-Za-z0-9_-]+", "-", path.stem)[:64])
+    data.setdefault("name", _default_name(path))
     with reporting(path, data, origin):
         find_own(data, path.parent)
         table = insert_table(data, path.parent)
         origin.update(table.places)
-        spec = Scenario.model_validate(data)
-        if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
-            # The scenario key `defaults = 1` selects the mechanism defaults of vicinal 0.1. Fill them in
-            # explicitly, because they are part of the scenario's hash.
-            spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
-        environment, family = (
-            plugins.environment(spec.environment.kind),
-            plugins.family(spec.mechanism.name),
-        )
-        _check(spec, environment, family)
-        for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
-            custom.find_in(path.parent, key, name)
-        built = environment.graph(spec, path.parent)
-        if built is not None:
-            graph, directed = built
-        elif isinstance(spec.topology, FromLinks):
-            expected = f"no such key, because environment.kind = {shown(spec.environment.kind)}"
-            raise invalid("topology.links", f"got {shown(spec.topology.links)}", expected)
-        else:
-            graph, directed = build_graph(spec.topology, spec.seed, path.parent)
-        if spec.faults is not None:
-            faults.check(spec.faults, tuple(graph), graph.edges)
-        membership.check(spec, tuple(graph), directed, family.leaving)
-        if ":" in spec.learning.dynamics:
-            custom.check_dynamics(spec.learning.dynamics, path.parent)
-        family.check_graph(spec, graph, directed)
+        spec, graph, directed = _resolve_public(data, path.parent)
+        environment = plugins.environment(spec.environment.kind)
         utilities = environment.build(spec, graph, path.parent)
         notes = graph.graph.get("notes", ())
         added = (*table.notes, *describe_default_draw(path, spec, environment, graph, utilities))
@@ -339,6 +315,41 @@ def resolve(
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
     return loaded
+
+
+def _default_name(path: Path) -> str:
+    return re.sub(r"[^A-Za-z0-9_-]+", "-", path.stem)[:64]
+
+
+def _resolve_public(data: Mapping[str, Any], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
+    """Return a scenario's validated sections, its graph, and whether the graph is directed."""
+    spec = Scenario.model_validate(data)
+    if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
+        # The scenario key `defaults = 1` selects the mechanism defaults of vicinal 0.1. Fill them in
+        # explicitly, because they are part of the scenario's hash.
+        spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
+    environment, family = (
+        plugins.environment(spec.environment.kind),
+        plugins.family(spec.mechanism.name),
+    )
+    _check(spec, environment, family)
+    for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
+        custom.find_in(folder, key, name)
+    built = environment.graph(spec, folder)
+    if built is not None:
+        graph, directed = built
+    elif isinstance(spec.topology, FromLinks):
+        expected = f"no such key, because environment.kind = {shown(spec.environment.kind)}"
+        raise invalid("topology.links", f"got {shown(spec.topology.links)}", expected)
+    else:
+        graph, directed = build_graph(spec.topology, spec.seed, folder)
+    if spec.faults is not None:
+        faults.check(spec.faults, tuple(graph), graph.edges)
+    membership.check(spec, tuple(graph), directed, family.leaving)
+    if ":" in spec.learning.dynamics:
+        custom.check_dynamics(spec.learning.dynamics, folder)
+    family.check_graph(spec, graph, directed)
+    return spec, graph, directed
 
 
 @contextlib.contextmanager

@@ -36,6 +36,7 @@ class PrivateGoodsEnvironment(Environment):
     """Divisible goods with fixed capacities that are allocated among the agents."""
 
     kind = "private-goods"
+    _standing_adapter = "vicinal.mechanisms.goods._standing:GoodsAdapter"
     section: ClassVar[type[Section]] = sections.PrivateGoodsSection
     mechanism = "private-goods"
     takes_utilities = True

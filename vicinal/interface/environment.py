@@ -50,6 +50,8 @@ class Environment:
     # utility functions.
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = None
     _ignores_utilities: ClassVar[bool] = False
+    # The import path of the ``StandingAdapter`` that runs this environment in standing networks.
+    _standing_adapter: ClassVar[str | None] = None
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Return the ``[environment]`` settings in which the agents share the given amount of each good."""

@@ -97,6 +97,8 @@ class Mechanism:
     not_applicable: ClassVar[Mapping[str, str]] = {}
     measures: ClassVar[Mapping[str, str]] = {}
     says: ClassVar[str] = ""
+    # The import path of a ``StandingAdapter`` that replaces the environment's in standing networks.
+    _standing_adapter: ClassVar[str | None] = None
     # Whether the class overrides members under their names of version 0.1. ``vicinal._compat`` sets it.
     _former_interface: ClassVar[bool] = False
 

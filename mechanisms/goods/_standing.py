@@ -1,0 +1,207 @@
+"""Private and public goods in standing networks. docs/standing-mechanisms.md derives the error bound."""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._standing import StandingAdapter
+from vicinal.interface._standing_bids import count_steps, judge_accuracy, run_mechanism, take_fingerprint
+from vicinal.interface.errors import did_you_mean, invalid, shown
+from vicinal.mechanisms.goods import _settings
+from vicinal.mechanisms.goods._scales import bounds_of
+from vicinal.node import utilities
+from vicinal.node._standing.pool import Bid, Proposal, Terms
+from vicinal.node.consensus.spanning_tree import LARGEST, convergecast
+from vicinal.topologies import custom
+from vicinal.topologies.families import CustomFamily, Utilities, sections_of
+from vicinal.topologies.valuations import draw_utilities
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.node._standing.pool import Occasion, RollCall, Vector, Verdict
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.node.protocol.numbers import Vector as Array
+
+_BOUNDS = ("floor", "ceiling")
+
+
+class GoodsAdapter(StandingAdapter):
+    """An owner's input is its utility, with an optional floor and ceiling."""
+
+    common_keys = _BOUNDS
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        if pooled and "at_most" in environment.section.model_fields:
+            section.setdefault("floor", 0.0)
+            if section.setdefault("at_most", True) is False:
+                raise invalid("environment.at_most", "got false", "true with [fallback]: shares are limits")
+
+    def check_public(self) -> None:
+        if self.network.pooled:
+            self.list_capacities()
+            _settings.require_search(self.spec, "fallback", "given")
+        placeholders = self.build(self.spec)
+        for own in placeholders.values() if self.network.pooled else ():
+            if min(own["floor"]) < 0.0:
+                expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
+                raise invalid("environment.floor", f"got {shown(own['floor'])}", expected)
+
+    def describe_terms(self) -> dict[str, Any]:
+        return {key: x for key, x in super().describe_terms().items() if key not in ("floors", "ceilings")}
+
+    def list_capacities(self) -> dict[str, float]:
+        section = self.spec.environment
+        if not hasattr(section, "capacities") or not hasattr(self.spec.mechanism, "solver"):
+            return super().list_capacities()
+        names = section.names or [f"good-{k}" for k in range(section.goods)]
+        return dict(zip(names, section.capacities, strict=False))  # ``build`` reports unequal lengths
+
+    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+        return {"class": str(values["class"])} if "class" in values else {}
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        own = self._read_utility(member, {key: x for key, x in values.items() if key not in _BOUNDS})
+        bounds = self._read_bounds(member, values)
+        needs_separable = bounds or self.rules.get("at_most") or self.rules.get("solver") == "price-search"
+        if needs_separable and not utilities.build(own).separable:
+            expected = "a sum over single goods, which fallback shares, bounds and the price search need"
+            raise invalid("family", "the goods depend on each other", expected)
+        if 0.0 in own.get("theta", ()):
+            _settings.require_search(self.spec, "theta", "got 0")
+        if self.network.pooled:
+            if np.greater(bounds["floor"], fallback).any():
+                expected = f"at most the fallback share, {shown(fallback)}"
+                raise invalid("floor", f"got {shown(bounds['floor'])}", expected)
+            # The price search cannot separate constant marginal values such as 0.3 and 0.1 + 0.2, so they
+            # must tie exactly for the verdict to accept the shares.
+            for k, theta in enumerate(own.get("theta", ())):
+                if theta == 0.0:
+                    own["sigma"][k] = float(f"{own['sigma'][k]:.12g}")
+        return own | bounds
+
+    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+        if self.network.pooled:
+            return _GoodsBid(self.rules, private, occasion, self.step)
+        return super().create_bid(member, private, occasion)
+
+    def _read_utility(self, member: str, values: dict[str, Any]) -> PrivateInput:
+        family, known = (
+            values.setdefault("family", "custom" if "class" in values else "quadratic"),
+            [*utilities.FAMILIES],
+        )
+        if family not in known:
+            expected = f"one of {', '.join(known)}{did_you_mean(str(family), known)}"
+            raise invalid("family", f"got {shown(family)}", expected)
+        section = Utilities.model_validate({"utilities": sections_of({member: values})[0]}).utilities
+        public = self.spec.environment.model_copy(update={"eta": _settings.eta_of(self.spec)})
+        if isinstance(section, CustomFamily):
+            return custom.utilities(
+                section, section.agents or {}, public.goods, public.eta or math.inf, None
+            )[member]
+        return draw_utilities(section, public, [member], 0)[member]
+
+    def _read_bounds(self, member: str, values: Mapping[str, Any]) -> dict[str, list[float]]:
+        """Return a member's floor and ceiling. Its input can narrow the public ones, but not widen them."""
+        section, bounds = self.spec.environment, {}
+        for key, narrower in zip(_BOUNDS, (np.max, np.min), strict=True):
+            public = (getattr(section, f"{key}s", None) or {}).get(member, getattr(section, key, None))
+            if key in values:
+                got, several = f"got {shown(values[key])}", isinstance(values[key], list)
+                numbers = values[key] if several else [values[key]] * section.goods
+                if not getattr(section, "bounded", False):
+                    raise invalid(key, got, "no such key, unless the network file has environment.floor")
+                if len(numbers) != section.goods or not all(type(x) in (int, float) for x in numbers):
+                    raise invalid(key, got, f"a number, or a list of {section.goods} with one per good")
+                if self.network.pooled and min(numbers) < 0:
+                    raise invalid(key, got, "at least 0")
+            if given := [
+                np.full(section.goods, x, float) for x in (public, values.get(key)) if x is not None
+            ]:
+                bounds[key] = narrower(given, axis=0).tolist()
+        if np.greater(bounds.get("floor", -math.inf), bounds.get("ceiling", math.inf)).any():
+            expected = f"at least the floor, {shown(bounds['floor'])}"
+            raise invalid("ceiling", f"got {shown(bounds['ceiling'])}", expected)
+        return bounds
+
+
+class _GoodsBid(Bid):
+    """A decision that divides the participants' fallback shares of each good."""
+
+    def __init__(self, rules: Rules, private: PrivateInput, occasion: Occasion, step: float) -> None:
+        self._rules, self._private, self._occasion, self._step = rules, private, occasion, step
+        self._utility = utility = utilities.build(private)
+        self._low, self._high = bounds_of(utility)
+        self._linear, self._slope = utility.curvature[0] == 0.0, utility.gradient(self._low)
+        # The demand at price 0 may be infinite. Any amount above the capacity shows that the good is scarce.
+        self._wanted = np.minimum(utility.demand(np.zeros(utility.goods)), np.add(rules["capacities"], step))
+        self.terms = Terms(tuple(self._wanted.tolist()))
+        self.fingerprint = take_fingerprint(rules, private, occasion.fallback, step)
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        scarce = np.greater(roll.totals.sums, roll.pool)
+        share, price, converged = self._wanted, np.zeros(len(scarce)), True
+        if scarce.any():
+            rules = {**self._rules, "capacities": list(roll.pool)}
+            result = yield from run_mechanism(config, self._occasion.number, rules, self._private)
+            share = np.where(scarce, np.clip(result.allocation, self._low, self._high), share)
+            agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
+            price, converged = np.where(scarce, agreed, 0.0), result.satisfied
+        payment = float(price @ (share - self._occasion.fallback)) + 0.0
+        demand, distance = self._measure(share, price)
+        return Proposal(
+            steps=count_steps(share, self._step, roll.members),
+            price=tuple(price.tolist()),
+            payment=payment,
+            terms=Terms(
+                (payment, *demand.tolist(), *distance.tolist()), (float(not converged), *price.tolist())
+            ),
+            result={"allocation": share.tolist()},
+        )
+
+    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+        demand, distance = np.reshape(totals.sums[1:], (2, -1))
+        excess = demand - roll.pool
+        unbalanced = np.where(np.greater(totals.maxima[1:], 0.0), np.abs(excess), np.maximum(excess, 0.0))
+        error = float((distance + unbalanced).max())
+        return judge_accuracy(
+            error, totals.sums[0], roll.members * self._step, converged=not totals.maxima[0]
+        )
+
+    def _agree_on_price(
+        self, member: str, share: Array, own: Vector, members: int
+    ) -> Generator[Say, Heard, Array]:
+        """Return one price per good for all members, whose own prices differ by rounding.
+
+        The demand of a linear utility jumps at its slope, so the price must be on the side of the slope that
+        explains the member's share.
+        """
+        margin = 0.01 * self._step / members
+        least = np.where(self._linear & (share < self._high - margin), np.maximum(own, self._slope), own)
+        most = np.where(self._linear & (share > self._low + margin), self._slope, LARGEST)
+        found = yield from convergecast(member, maxima=[*least, *-most])
+        least, negated = np.reshape(found.maxima, (2, -1))
+        return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)
+
+    def _measure(self, share: Array, price: Array) -> tuple[Array, Array]:
+        """Return the demand at this price that is nearest to the share, and a bound on their distance."""
+        utility = self._utility
+        demand = np.where(self._linear & (price == self._slope), share, utility.demand(price))
+        # No optimal share exceeds the capacity, so this ceiling does not change the optimum.
+        high = np.minimum(self._high, np.add(self._rules["capacities"], self._step))
+        demand = np.minimum(demand, high)
+        # A computed demand is off by at most the error of its first-order condition over the curvature. That
+        # error enters the bound twice: in the distance and in the total demand.
+        rounding = 4 * sys.float_info.epsilon
+        surplus, noise = utility.gradient(demand) - price, rounding * price
+        slopes = np.array([surplus + noise, surplus - noise])
+        moves = slopes / np.where(self._linear, np.inf, utility.curvature[0])
+        inexact = np.abs(np.clip(moves, self._low - demand, high - demand)).max(axis=0)
+        return demand, np.abs(share - demand) + 2 * (inexact + rounding * demand)

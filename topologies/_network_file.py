@@ -1,0 +1,226 @@
+"""Read the public file of a standing network: a scenario without private inputs, with the tables
+``[decisions]`` and ``[fallback]``. See docs/standing-mechanisms.md.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pydantic import Field, ValidationError
+from vicinal.node._standing.config import NetworkConfig
+
+from vicinal.interface import plugins
+from vicinal.interface._standing import PRIVATE, PublicNetwork, StandingAdapter, check_keys
+from vicinal.interface._standing_custom import CustomAdapter
+from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, key_path, listed, shown
+from vicinal.interface.section import Section
+from vicinal.node.protocol.imports import resolve
+from vicinal.topologies import scenario
+from vicinal.topologies._network_file_inputs import OwnerPool
+from vicinal.topologies.model import Scenario, with_mechanism
+from vicinal.topologies.overrides import apply
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    import networkx as nx
+
+    from vicinal.node._standing.pool import Vector
+    from vicinal.topologies.model import Broker
+    from vicinal.topologies.overrides import Overrides
+
+_OWN_KEYS = ("decisions", "fallback", "revision")
+_REFUSED = {
+    "utilities": PRIVATE,
+    "recovery": "no such table: members continue without a silent neighbour after decisions.grace",
+    "faults": "no such table: faults are injected only into single runs",
+    "record": "no such table: each member records its decisions in its ledger",
+}
+# Shares are counted in whole steps. With more steps than this, rounding errors approach the size of a step.
+_MOST_STEPS = 1e12
+
+
+class _Decisions(Section):
+    """The ``[decisions]`` table."""
+
+    interval: float = Field(gt=0, description="the seconds between two decisions, a number > 0")
+    guard: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
+    grace: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
+    step: float | None = Field(default=None, gt=0, description="a number > 0, in the unit of the capacity")
+    first_decision: int = Field(default=0, ge=0, description="the number of a decision, a whole number >= 0")
+
+
+@dataclass(frozen=True)
+class NetworkFile:
+    """A validated network file.
+
+    Attributes:
+        config: the public terms that a member needs.
+        revision: the file's ``revision``, which counts edits and does not affect decisions.
+    """
+
+    path: Path
+    config: NetworkConfig
+    revision: int
+    adapter: StandingAdapter = field(repr=False)
+
+    @property
+    def spec(self) -> Scenario:
+        """The scenario's sections. Private inputs in them are placeholders."""
+        return self.adapter.spec
+
+    @property
+    def graph(self) -> nx.DiGraph:
+        """The communication graph, with edges in both directions."""
+        return self.adapter.network.graph
+
+    @property
+    def broker(self) -> Broker:
+        """The ``[broker]`` section, with absolute paths."""
+        paths = self.spec.broker.model_dump(include={"ca", "cert", "key"}, exclude_none=True)
+        folder = self.path.absolute().parent
+        return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
+
+    def pool(self, member: str, source: Any = None) -> OwnerPool:
+        """Return the mechanism as one member uses it.
+
+        Args:
+            source: the owner's input: the path of a TOML or JSON file, a mapping, a utility object, or None
+                for an empty input. An earlier pool passes on its input without reading it again.
+        Raises:
+            ScenarioError: if the member is unknown or the input is invalid.
+        """
+        with scenario.reporting(self.path, {}, {}):
+            _require_member("topology", member, self.graph)
+        fallback = () if self.config.fallback is None else self.config.fallback[member]
+        return OwnerPool(self.adapter, member, fallback, source)
+
+
+def load_network(source: str | Path, overrides: Overrides = ()) -> NetworkFile:
+    """Read and validate a network file. ``overrides`` are those of ``load_scenario``.
+
+    Raises:
+        ScenarioError: naming the file, the key, the value and what was expected.
+    """
+    _, data = scenario.read(Path(source))
+    return parse_network(Path(source), data, overrides)
+
+
+def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = ()) -> NetworkFile:
+    """Validate the parsed contents of a network file. Raises the same errors as ``load_network``."""
+    data = copy.deepcopy(dict(tables))
+    origin = apply(data, overrides)
+    with scenario.reporting(path, data, origin):
+        for key, expected in _REFUSED.items():
+            if key in data:
+                raise invalid(key, "given", expected)
+        check_keys(data, (), [key for key in (*Scenario.model_fields, *_OWN_KEYS) if key not in _REFUSED])
+        timing = _read_decisions(data.pop("decisions", {}))
+        shares, revision = data.pop("fallback", None), data.pop("revision", 0)
+        if type(revision) is not int or revision < 0:
+            raise invalid("revision", f"got {shown(revision)}", "a whole number >= 0")
+        adapter = _create_adapter(path, data, timing, pooled=shares is not None)
+        capacities = {} if shares is None else adapter.list_capacities()
+        fallback = None if shares is None else _read_fallback(shares, adapter)
+        graph, terms = adapter.network.graph, adapter.describe_terms()
+    try:
+        config = NetworkConfig(
+            name=str(adapter.spec.name),
+            rules={**adapter.rules, "environment": terms},
+            neighbours={member: tuple(sorted(graph[member])) for member in graph},
+            fallback=fallback,
+            capacity=tuple(capacities.values()),
+            interval=timing.interval,
+            guard=adapter.network.guard,
+            grace=timing.grace or timing.interval / 10,
+            step=adapter.step,
+            resources=tuple(capacities),
+            first_decision=timing.first_decision,
+        )
+    except ValueError as error:
+        raise ScenarioError(f"{path}: {error}") from None
+    return NetworkFile(path, config, revision, adapter)
+
+
+def _read_decisions(table: Any) -> _Decisions:
+    if not isinstance(table, dict):
+        raise invalid("decisions", f"got {shown(table)}", "a table with interval")
+    try:
+        check_keys(table, (), _Decisions.model_fields)
+        return _Decisions.model_validate(table)
+    except Invalid as error:
+        raise Invalid(*(replace(one, key=f"decisions.{one.key}") for one in error.problems)) from None
+    except ValidationError as error:
+        key = str(error.errors()[0]["loc"][0])
+        got = f"got {shown(table[key])}" if key in table else "missing"
+        raise invalid(f"decisions.{key}", got, str(_Decisions.model_fields[key].description)) from None
+
+
+def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, pooled: bool) -> StandingAdapter:
+    """Validate the scenario's part of a network file, which is completed in place."""
+    data.setdefault("name", scenario._default_name(path))
+    data.setdefault("environment", {})
+    scenario.find_own(data, path.parent)
+    data.update(with_mechanism(data))
+    section = data["environment"]
+    try:
+        environment = plugins.environment(section.get("kind", plugins.USUAL))
+        mechanism = plugins.family(data["mechanism"]["name"])
+    except (AttributeError, KeyError, TypeError):
+        Scenario.model_validate(data)  # reports the malformed table or the unknown name
+        raise
+    name = mechanism._standing_adapter or environment._standing_adapter
+    kind: type[StandingAdapter] = resolve(name) if name else CustomAdapter
+    for key in kind.private_keys:
+        if key in section:
+            raise invalid(f"environment.{key}", "given", PRIVATE)
+    written = copy.deepcopy(section)
+    kind.complete(section, environment, pooled=pooled)
+    spec, graph, directed = scenario._resolve_public(data, path.parent)
+    if spec.synchrony.mode != "rounds":
+        raise invalid("synchrony.mode", f"got {shown(spec.synchrony.mode)}", '"rounds" in a standing network')
+    if directed:
+        raise invalid("topology", "is directed", "an undirected graph, because votes travel both ways")
+    guard = timing.guard or timing.interval / 6
+    adapter = kind(
+        PublicNetwork(written, data, spec, graph, path.parent, timing.interval, guard, timing.step, pooled)
+    )
+    adapter.check_public()
+    return adapter
+
+
+def _read_fallback(table: Any, adapter: StandingAdapter) -> dict[str, Vector]:
+    """Return every member's fallback share of each resource. Members that the table omits have 0."""
+    graph, capacities = adapter.network.graph, adapter.list_capacities()
+    if not isinstance(table, dict):
+        raise invalid("fallback", f"got {shown(table)}", "a table: member = its share without a decision")
+    if adapter.step < (finest := max(capacities.values()) / _MOST_STEPS):
+        raise invalid("decisions.step", f"got {adapter.step:g}", f"at least {finest:g} for these capacities")
+    shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
+    for member, given in table.items():
+        key = key_path(("fallback", member))
+        _require_member(key, member, graph)
+        if isinstance(given, list):
+            if len(given) != len(capacities):
+                raise invalid(key, f"got {len(given)} numbers", f"one for each of {listed([*capacities])}")
+            given = dict(zip(capacities, given, strict=True))
+        elif not isinstance(given, dict):
+            given = dict.fromkeys(adapter.list_resources(member), given)
+        for name, share in given.items():
+            if name not in capacities:
+                expected = f"one of {listed([*capacities])}{did_you_mean(name, capacities)}"
+                raise invalid(key, f"no shared resource {shown(name)}", expected)
+            if type(share) not in (int, float) or not 0 <= share < math.inf:
+                raise invalid(key, f"got {shown(share)}", "a finite number >= 0")
+        shares[member] = tuple(float(given.get(name, 0.0)) for name in capacities)
+    return shares
+
+
+def _require_member(key: str, member: str, graph: nx.DiGraph) -> None:
+    if member not in graph:
+        expected = f"one of {listed([*graph])}{did_you_mean(member, [*graph])}"
+        raise invalid(key, f"no member {shown(member)}", expected)

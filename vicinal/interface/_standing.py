@@ -1,0 +1,176 @@
+"""The base class that adapts an environment to standing networks, where no file holds all private inputs.
+
+An adapter splits the environment in two. The public half comes from the network file, and each owner adds the
+private half. An environment or a mechanism names its adapter in the class attribute ``_standing_adapter``.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface import plugins
+from vicinal.interface._standing_bids import RepeatedBid
+from vicinal.interface.errors import did_you_mean, invalid, key_path, shown
+from vicinal.interface.game import Game
+from vicinal.node.consensus.sealed import drawn_secret
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.node._standing.pool import Bid, Occasion, Vector
+    from vicinal.topologies.model import Scenario
+
+PRIVATE = "no such key: the network file is public, and each owner gives its own input"
+
+
+@dataclass(frozen=True)
+class PublicNetwork:
+    """The contents of a network file that an adapter needs.
+
+    Attributes:
+        written: the ``[environment]`` table as the user wrote it.
+        data: the scenario's tables after ``StandingAdapter.complete``.
+        spec: the validated form of ``data``.
+        step: the value of ``decisions.step``, or None if the file has none.
+        pooled: whether the file has fallback shares.
+    """
+
+    written: Mapping[str, Any]
+    data: Mapping[str, Any]
+    spec: Scenario
+    graph: nx.DiGraph
+    folder: Path
+    interval: float
+    guard: float
+    step: float | None
+    pooled: bool
+
+
+class StandingAdapter:
+    """One environment in a standing network. Its methods raise ``Invalid`` for a user's mistakes.
+
+    Class attributes:
+        private_keys: the keys of ``[environment]`` that a network file must not have.
+        input_keys: a scenario's table of agents -> the input key that stands for an entry of it.
+        kind_key: the input key that decides which other keys exist. An update that changes it replaces the
+            whole input, except for ``common_keys``.
+        lottery_rule: the key of the rules that seeds a common lottery. Members draw it for each decision.
+    """
+
+    private_keys: ClassVar[tuple[str, ...]] = ()
+    input_keys: ClassVar[Mapping[str, str]] = {}
+    kind_key: ClassVar[str] = "family"
+    common_keys: ClassVar[tuple[str, ...]] = ()
+    lottery_rule: ClassVar[str | None] = None
+
+    def __init__(self, network: PublicNetwork) -> None:
+        self.network, self.spec = network, network.spec
+        self.environment = plugins.environment(self.spec.environment.kind)
+        self.mechanism = plugins.family(self.spec.mechanism.name)
+
+    # The public half.
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        """Add to an unvalidated ``[environment]`` table what it needs to pass as that of a scenario."""
+
+    def check_public(self) -> None:
+        """Check everything that does not depend on a private input."""
+
+    @cached_property
+    def rules(self) -> Rules:
+        """The rules that the mechanism's protocol receives."""
+        return self.mechanism.rules(self.spec)
+
+    def describe_terms(self) -> dict[str, Any]:
+        """Return the public data, besides the rules, on which all participants of a decision must agree."""
+        section: dict[str, Any] = self.spec.environment.model_dump(
+            mode="json", exclude_none=True, exclude=set(self.private_keys), warnings=False
+        )
+        return section
+
+    def list_capacities(self) -> dict[str, float]:
+        """Return the capacity of each pooled resource by name."""
+        expected = f"no such table: {shown(self.spec.mechanism.name)} cannot guarantee a capacity here"
+        raise invalid("fallback", "given", f"{expected} (docs/standing-mechanisms.md)")
+
+    def list_resources(self, member: str) -> Collection[str]:
+        """Return the pooled resources that a member uses."""
+        return self.list_capacities()
+
+    @cached_property
+    def step(self) -> float:
+        """The granularity of shares; by default the fifth significant digit of the smallest capacity."""
+        if self.network.step is not None:
+            return self.network.step
+        capacities = self.list_capacities().values() if self.network.pooled else ()
+        smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
+        return float(f"1e{math.floor(math.log10(smallest)) - 4}")
+
+    # The private half.
+
+    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+        """Return the user's code that receives an unvalidated input, as key -> ``module:name``."""
+        return {}
+
+    def check_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> None:
+        """Check an update against the input that it changes."""
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        """Validate an owner's input, reading no file and importing only what ``list_classes`` names."""
+        raise NotImplementedError
+
+    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+        """Return a member's part in one decision, given a result of ``read_input``."""
+        predictable = drawn_secret(self.spec.seed, member)
+        secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
+        return RepeatedBid(self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule)
+
+    # Helpers for subclasses.
+
+    def vary(self, changes: Mapping[str, Any]) -> Scenario:
+        """Return the scenario with the values at these dotted keys replaced, and validated."""
+        data = copy.deepcopy(dict(self.network.data))
+        for dotted, value in changes.items():
+            *parents, key = dotted.split(".")
+            table = data
+            for parent in parents:
+                table = table.setdefault(parent, {})
+            table[key] = value
+        return type(self.spec).model_validate({**data, "mechanism": self.spec.mechanism})
+
+    def build(self, spec: Scenario) -> dict[str, PrivateInput]:
+        """Return the private inputs of a scenario in which placeholders stand for the unknown ones."""
+        return self.environment.build(spec, self.network.graph, self.network.folder)
+
+    def check_forecast(self, private: Mapping[str, PrivateInput]) -> None:
+        """Apply the refusals of a mechanism whose forecast does not depend on the private inputs."""
+        found = self.mechanism.forecast(Game(self.rules, private, self.network.graph))
+        if found is not None and found.refuse is not None:
+            key, _, rest = found.refuse.partition(": ")
+            got, _, expected = rest.partition("; expected ")
+            raise invalid(key, got, expected or "another value")
+        if found is not None and found.doubt and not getattr(self.spec.mechanism, "unguaranteed", False):
+            raise invalid("mechanism", found.doubt, "mechanism.unguaranteed = true to run it anyway")
+
+
+def check_keys(values: Mapping[str, Any], required: Collection[str], optional: Collection[str] = ()) -> None:
+    """Raise ``Invalid`` if an input has an unknown key or lacks a required one."""
+    known = [*required, *optional]
+    for key, value in values.items():
+        if key not in known:
+            expected = f"one of {', '.join(known)}{did_you_mean(key, known)}"
+            got = f"unknown key with value {shown(value)}"
+            raise invalid(key_path([key]), got, expected if known else "an empty input for this member")
+    for key in required:
+        if key not in values:
+            raise invalid(key, "missing", "a value")

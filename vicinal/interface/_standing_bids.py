@@ -1,0 +1,116 @@
+"""Run a mechanism's ordinary protocol as one decision of a standing network."""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+import json
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.registry import protocol_of
+from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms, Verdict
+from vicinal.node.protocol._user_code import locate
+from vicinal.node.protocol.plain import plain
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterable, Mapping
+
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.node._standing.pool import Occasion, RollCall
+    from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say
+
+NOT_CONVERGED = "the mechanism did not converge"
+
+
+def run_mechanism(
+    config: AgentConfig, number: int, rules: Mapping[str, Any], private: Mapping[str, Any]
+) -> Protocol:
+    """Run the protocol that the rules select among the participants, and return its result.
+
+    Raises:
+        NoDecision: if the protocol raises an exception.
+    """
+    inner = replace(
+        config,
+        run=f"{config.run}-{number}",
+        contract=copy.deepcopy(rules),
+        utility=copy.deepcopy(private),
+        on_down="wait",
+        absent=(),
+    )
+    try:
+        return (yield from protocol_of(inner))
+    except Exception as error:  # the user's code may raise anything, and the next input may work
+        raise NoDecision(f"{type(error).__name__}: {error}{locate(error)}") from error
+
+
+class RepeatedBid(Bid):
+    """A decision without fallback shares. It is good if the mechanism converged at every member.
+
+    Args:
+        secrets: the keys of the private input that receive a fresh secret.
+        lottery_rule: the key of the rules that receives the sum of one random number from each member.
+    """
+
+    def __init__(
+        self,
+        mechanism: Mechanism,
+        rules: Mapping[str, Any],
+        private: Mapping[str, Any],
+        occasion: Occasion,
+        secrets: Iterable[str] = (),
+        lottery_rule: str | None = None,
+    ) -> None:
+        def derive(purpose: str) -> str:
+            return hashlib.sha256(f"{purpose}/{occasion.number}/".encode() + occasion.secret).hexdigest()
+
+        self.rules, self.private = rules, {**private, **dict.fromkeys(secrets, derive("secret"))}
+        self._outcome, self._number, self._lottery_rule = (
+            mechanism._declared_outcome,
+            occasion.number,
+            lottery_rule,
+        )
+        if lottery_rule is not None:
+            self.terms = Terms((float(int(derive("lottery")[:10], 16)),))
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        rules = self.rules
+        if self._lottery_rule is not None:
+            rules = {**rules, self._lottery_rule: int(roll.totals.sums[0])}
+        returned = yield from run_mechanism(config, self._number, rules, self.private)
+        try:
+            result = json.loads(json.dumps(plain(returned), allow_nan=False, default=lambda x: x.tolist()))
+        except (AttributeError, TypeError, ValueError) as error:
+            raise NoDecision(f"the mechanism's result is not JSON data: {error}") from error
+        if not isinstance(result, dict):
+            result = {"value": result}
+        column = None if self._outcome is None else self._outcome.payment
+        payment = None if column is None else result.get(column.name)
+        failed = not result.get("satisfied", True)
+        return Proposal(payment=payment, terms=Terms((payment or 0.0,), (float(failed),)), result=result)
+
+    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+        return Verdict((NOT_CONVERGED,) if totals.maxima[0] else (), {"payments": totals.sums[0]})
+
+
+def count_steps(shares: Iterable[float], step: float, members: int) -> tuple[int, ...]:
+    """Round shares down to whole steps, treating a share such as 4.9999999 as 5.
+
+    The allowances of all members add up to a hundredth of a step, so the total cannot gain a whole step.
+    """
+    return tuple(max(0, math.floor(share / step + 0.01 / members)) for share in shares)
+
+
+def judge_accuracy(error: float, payments: float, allowed: float, *, converged: bool) -> Verdict:
+    """Return the verdict on shares whose summed distance from an optimum is at most ``error``."""
+    faults = [] if converged else [NOT_CONVERGED]
+    if not error <= allowed:
+        faults.append(f"the shares may be {error:.3g} from the optimum, and members x step is {allowed:.3g}")
+    return Verdict(tuple(faults), {"error": error, "payments": payments})
+
+
+def take_fingerprint(*data: Any) -> str:
+    """Return a hash of JSON data."""
+    return hashlib.sha256(json.dumps(data, sort_keys=True).encode()).hexdigest()

@@ -1,0 +1,73 @@
+"""The adapter for user-defined environments and mechanisms in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys
+from vicinal.interface.errors import invalid, shown
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class CustomAdapter(StandingAdapter):
+    """An adapter that knows only an environment's ``agent_table``.
+
+    The owner's input is its entry of that table, and copies of it stand for the other entries. If there is no
+    such table, the protocol receives the input as written.
+    """
+
+    kind_key = ""
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        top, *keys = (environment.agent_table or "").split(".")
+        if top != "environment":
+            return
+        found: Any = section
+        for key in keys:
+            found = found.get(key) if isinstance(found, dict) else None
+        if found is not None:
+            raise invalid(str(environment.agent_table), "given", PRIVATE)
+        if environment.section.model_fields[keys[0]].is_required():
+            section.setdefault(keys[0], {})
+
+    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+        if self.environment.kind == PRIVATE_INPUTS:
+            return {}
+        kind = type(self.environment)
+        return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
+
+    def check_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> None:
+        if self.environment.agent_table is None:
+            check_keys(update, (), base)
+            for key, value in update.items():
+                if _outline(value) != _outline(base[key]):
+                    raise invalid(
+                        key, f"got {shown(value)}", f"a value of the same form as {shown(base[key])}"
+                    )
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        table = self.environment.agent_table
+        if table is None:
+            return dict(values)
+        entry = values["value"] if values.keys() == {"value"} else dict(values)
+        spec = self.vary({table: dict.fromkeys(self.network.graph, entry)})
+        if self.mechanism.rules(spec) != self.rules:
+            raise invalid("mechanism.name", f"its rules depend on {table}", "rules made of public data only")
+        return self.build(spec)[member]
+
+
+def _outline(value: Any) -> Any:
+    """Return JSON data with each scalar replaced by its type. All numbers count as floats."""
+    if isinstance(value, dict):
+        return {key: _outline(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_outline(item) for item in value]
+    return float if type(value) is int else type(value)
