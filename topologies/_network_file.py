@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import copy
 import math
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -16,7 +16,7 @@ from vicinal.node._standing.config import NetworkConfig
 from vicinal.interface import plugins
 from vicinal.interface._standing import PRIVATE, PublicNetwork, StandingAdapter, check_keys
 from vicinal.interface._standing_custom import CustomAdapter
-from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, key_path, listed, shown
+from vicinal.interface.errors import ScenarioError, did_you_mean, invalid, key_path, listed, shown
 from vicinal.interface.section import Section
 from vicinal.node.protocol.imports import resolve
 from vicinal.topologies import scenario
@@ -149,11 +149,9 @@ def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = 
 def _read_decisions(table: Any) -> _Decisions:
     if not isinstance(table, dict):
         raise invalid("decisions", f"got {shown(table)}", "a table with interval")
+    check_keys(table, (), _Decisions.model_fields, within="decisions")
     try:
-        check_keys(table, (), _Decisions.model_fields)
         return _Decisions.model_validate(table)
-    except Invalid as error:
-        raise Invalid(*(replace(one, key=f"decisions.{one.key}") for one in error.problems)) from None
     except ValidationError as error:
         key = str(error.errors()[0]["loc"][0])
         got = f"got {shown(table[key])}" if key in table else "missing"

@@ -72,16 +72,9 @@ class OwnerPool(Pool):
                 raise invalid("input", f"got {shown(update)}", "a JSON object with the keys to change")
             if not update:
                 return self._checked
-            adapter, base, update = self._adapter, self.base, _to_json(update)
-            if adapter.kind_key in base and update.get(adapter.kind_key) not in (
-                None,
-                base[adapter.kind_key],
-            ):
-                base = {key: base[key] for key in adapter.common_keys if key in base}
-            adapter.check_update(base, update)
-            values = {**base, **update}
+            values = self._adapter.merge(self.base, _to_json(update))
             self._refuse_code(values)
-            return adapter.read_input(self._member, values, self._fallback)
+            return self._adapter.read_input(self._member, values, self._fallback)
 
     def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
         try:
@@ -90,7 +83,7 @@ class OwnerPool(Pool):
             raise NoDecision(f"the input cannot be used: {error}") from error
 
     def _refuse_code(self, values: Mapping[str, Any]) -> None:
-        """Raise ``Invalid`` if an updated input names other code than the base input, or gives it new text."""
+        """Raise ``Invalid`` if an update names other code than the base input, or gives it new text."""
         classes = self._adapter.list_classes(self._member, values)
         for key, name in classes.items():
             if self._classes.get(key) != name:

@@ -35,6 +35,7 @@ class Alternatives(Environment):
     """An environment in which the group chooses one alternative for all agents."""
 
     kind = "alternatives"
+    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_alternatives")
     agent_table = "environment.scores"
     section: ClassVar[type[Section]] = sections.AlternativesEnvironment
@@ -178,6 +179,7 @@ class Items(Environment):
     """An environment in which every agent gets one item."""
 
     kind = "items"
+    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
     shared = later("vicinal.mechanisms.apex._named_scores:name_capacities")
     capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
@@ -241,6 +243,7 @@ class Partners(Environment):
     """An environment in which agents on two sides are matched in pairs."""
 
     kind = "partners"
+    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_partners")
     agent_table = "environment.scores"
     section: ClassVar[type[Section]] = sections.PartnersEnvironment

@@ -241,6 +241,7 @@ class PrivateValues(Environment):
     """An environment in which each agent holds one or more private numbers."""
 
     kind = "consensus"
+    _standing_adapter = "vicinal.mechanisms.consensus._standing:ValuesAdapter"
     agent_table = "environment.values"
     section: ClassVar[type[Section]] = ConsensusEnvironment
     mechanism = "consensus"

@@ -33,6 +33,7 @@ class Convex(Environment):
     """Agents that schedule devices over several periods, at the least total cost."""
 
     kind = "convex"
+    _standing_adapter = "vicinal.mechanisms.convex._standing:HorizonAdapter"
     section: ClassVar[type[Section]] = ConvexEnvironment
     mechanism = "clearing"
     agent_table = "environment.agents"

@@ -31,6 +31,7 @@ class Types(Environment):
     """An environment with one divisible good and a private type for each agent."""
 
     kind = "types"
+    _standing_adapter = "vicinal.mechanisms.fair._standing:TypesAdapter"
     agent_table = "environment.values"
     section: ClassVar[type[Section]] = TypesEnvironment
     mechanism = "fair"

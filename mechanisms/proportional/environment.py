@@ -42,6 +42,7 @@ class TwoSidedMarket(Environment):
     """
 
     kind = "two-sided-market"
+    _standing_adapter = "vicinal.mechanisms.proportional._standing:MarketAdapter"
     agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = MarketSection

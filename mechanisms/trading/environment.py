@@ -196,6 +196,7 @@ class Bandwidth(Environment):
     """
 
     kind = "bandwidth"
+    _standing_adapter = "vicinal.mechanisms.trading._standing:NeedsAdapter"
     agent_table = "environment.needs"
     all_want = False
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}

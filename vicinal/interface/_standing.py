@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface import plugins
 from vicinal.interface._standing_bids import RepeatedBid
+from vicinal.interface._utility_spelling import infer_family
 from vicinal.interface.errors import did_you_mean, invalid, key_path, shown
 from vicinal.interface.game import Game
 from vicinal.node.consensus.sealed import drawn_secret
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Mapping, Sequence
     from pathlib import Path
 
     import networkx as nx
@@ -122,8 +123,14 @@ class StandingAdapter:
         """Return the user's code that receives an unvalidated input, as key -> ``module:name``."""
         return {}
 
-    def check_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> None:
-        """Check an update against the input that it changes."""
+    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+        """Return an unvalidated input with the keys of an update replaced."""
+        kind = base.get(
+            self.kind_key, infer_family({k: x for k, x in base.items() if k not in self.common_keys})
+        )
+        if kind is not None and update.get(self.kind_key, kind) != kind:
+            base = {key: base[key] for key in self.common_keys if key in base}
+        return {**base, **update}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         """Validate an owner's input, reading no file and importing only what ``list_classes`` names."""
@@ -163,14 +170,26 @@ class StandingAdapter:
             raise invalid("mechanism", found.doubt, "mechanism.unguaranteed = true to run it anyway")
 
 
-def check_keys(values: Mapping[str, Any], required: Collection[str], optional: Collection[str] = ()) -> None:
-    """Raise ``Invalid`` if an input has an unknown key or lacks a required one."""
-    known = [*required, *optional]
+def check_keys(
+    values: Mapping[str, Any], required: Collection[str], optional: Collection[str] = (), within: str = ""
+) -> None:
+    """Raise ``Invalid`` for an unknown or missing key of an input, or of its table ``within``."""
+    known, prefix = [*required, *optional], within and f"{within}."
     for key, value in values.items():
         if key not in known:
             expected = f"one of {', '.join(known)}{did_you_mean(key, known)}"
             got = f"unknown key with value {shown(value)}"
-            raise invalid(key_path([key]), got, expected if known else "an empty input for this member")
+            raise invalid(
+                prefix + key_path([key]), got, expected if known else "an empty input for this member"
+            )
     for key in required:
         if key not in values:
-            raise invalid(key, "missing", "a value")
+            raise invalid(prefix + key_path([key]), "missing", "a value")
+
+
+def read_choice(values: Mapping[str, Any], key: str, choices: Sequence[Any]) -> int:
+    """Return the position among ``choices`` of the value of an input's only key, or raise ``Invalid``."""
+    check_keys(values, [key])
+    if isinstance(values[key], bool) or values[key] not in choices:
+        raise invalid(key, f"got {shown(values[key])}", f"one of {shown(choices)}")
+    return choices.index(values[key])

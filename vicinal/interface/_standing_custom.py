@@ -23,8 +23,6 @@ class CustomAdapter(StandingAdapter):
     such table, the protocol receives the input as written.
     """
 
-    kind_key = ""
-
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         top, *keys = (environment.agent_table or "").split(".")
@@ -44,14 +42,16 @@ class CustomAdapter(StandingAdapter):
         kind = type(self.environment)
         return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
 
-    def check_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> None:
-        if self.environment.agent_table is None:
+    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+        if self.environment.agent_table is None or base.keys() == {"value"}:
             check_keys(update, (), base)
+        if self.environment.agent_table is None:
             for key, value in update.items():
                 if _outline(value) != _outline(base[key]):
                     raise invalid(
                         key, f"got {shown(value)}", f"a value of the same form as {shown(base[key])}"
                     )
+        return {**base, **update}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         table = self.environment.agent_table

@@ -63,6 +63,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     """
 
     _declares_keys = True
+    _standing_adapter = "vicinal.mechanisms.apex._standing:OptimiserAdapter"
     rounds: int = 200
     rule: str = "pace"
     start: float = 2.0

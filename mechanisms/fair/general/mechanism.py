@@ -94,6 +94,7 @@ class FairSharing(SealedMechanism[float]):
     """
 
     _declares_keys = True
+    _standing_adapter = "vicinal.mechanisms.fair._standing:OwnTypesAdapter"
     types: dict[str, list[float]]
     priors: dict[str, list[float]] | None = None
     minimums: dict[str, float] | None = None

@@ -1,0 +1,46 @@
+"""Voting, item allocation and matching in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface._standing import StandingAdapter, check_keys
+from vicinal.interface._standing_custom import CustomAdapter
+from vicinal.interface.errors import invalid, listed, shown
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class ScoresAdapter(StandingAdapter):
+    """An owner's input is its scores. The alternatives, items, sides and forbidden pairs are public."""
+
+    private_keys = ("scores", "alone", "file", "common")
+    input_keys: ClassVar[Mapping[str, str]] = {"environment.scores": "scores", "environment.alone": "alone"}
+    lottery_rule = "draw"
+
+    def check_public(self) -> None:
+        self._placeholders = self.build(self.spec)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        public = self._placeholders[member]
+        check_keys(values, ["scores"], ["alone"] if "sides" in public else [])
+        names = public["sides"][member in public["sides"][0]] if "sides" in public else public["names"]
+        scores = values["scores"]
+        if isinstance(scores, dict):
+            check_keys(scores, names, within="scores")
+            scores = [scores[name] for name in names]
+        if not isinstance(scores, list) or len(scores) != len(names) or {*map(type, scores)} - {int, float}:
+            raise invalid("scores", f"got {shown(scores)}", f"one number for each of {listed(names)}")
+        table = {i: own["scores"] for i, own in self._placeholders.items()} | {member: scores}
+        alone = {"environment.alone": {member: values["alone"]}} if "alone" in values else {}
+        return self.build(self.vary({"environment.scores": table, **alone}))[member]
+
+
+class OptimiserAdapter(CustomAdapter):
+    """A user's ``ApexMechanism``, whose sample is drawn anew for each decision."""
+
+    lottery_rule = "draw"

@@ -1,0 +1,35 @@
+"""Consensus in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface._standing import StandingAdapter, check_keys
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class ValuesAdapter(StandingAdapter):
+    """An owner's input is its value. The value's shape and all weights are public."""
+
+    private_keys = ("values", "seed")
+    input_keys: ClassVar[Mapping[str, str]] = {"environment.values": "value"}
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        section.setdefault("shape", [1])
+
+    def check_public(self) -> None:
+        self.check_forecast(self.build(self.spec))
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        check_keys(values, ["value"])
+        spec = self.vary({"environment.values": {member: values["value"]}, "environment.weights": None})
+        own = self.environment.build(spec, self.network.graph.subgraph([member]), self.network.folder)[member]
+        weights = self.spec.environment.weights
+        return {**own, "weight": weights[member]} if weights else own

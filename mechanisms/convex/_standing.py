@@ -1,0 +1,173 @@
+"""Convex agents in standing networks: each decision plans a horizon, of which the first period applies."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import StandingAdapter
+from vicinal.interface.errors import invalid, key_path, shown
+from vicinal.mechanisms.convex._models import compile_model
+from vicinal.mechanisms.convex._standing_bids import FirstPeriodBid, ScheduleBid
+from vicinal.mechanisms.convex._standing_devices import Grants, plan_device
+from vicinal.mechanisms.convex._standing_time import TIME, Horizon, is_period, read_profile, read_time
+from vicinal.mechanisms.convex._validation import Table, check_device
+from vicinal.node.consensus.spanning_tree import LARGEST
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Bid, Occasion, Vector
+
+_PROFILES = ("power", "outside", "low", "high", "linear", "u", "tariff")
+_BOUNDS = ("upper", "lower", "equal")
+_TIMES = {"vehicle": ("arrive", "depart", "measured"), "heat-pump": ("measured",)}
+
+
+class HorizonAdapter(StandingAdapter):
+    """An owner's input is its device and, optionally, its own tariff. A period is one interval."""
+
+    private_keys = ("agents",)
+    kind_key = "device"
+    common_keys = ("tariff",)
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        section["agents"] = {}
+        # A scenario has no profiles with a start time. ``check_public`` reads them as written.
+        limits = section.get("limits")
+        for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
+            for key in ("tariff", *_BOUNDS):
+                if isinstance(table, dict) and isinstance(table.get(key), dict):
+                    table[key] = -LARGEST if key == "lower" else LARGEST
+
+    def check_public(self) -> None:
+        written, hours = self.network.written, self._horizon(0).hours
+        if not math.isclose(written.get("hours", hours), hours, rel_tol=1e-3):
+            expected = f"no such key, or {hours:.6g}: a period lasts decisions.interval"
+            raise invalid("environment.hours", f"got {written['hours']}", expected)
+        relays = {i: {"device": "load", "power": 0.0} for i in self.network.graph}
+        self._public = self.build(self.vary({"environment.agents": relays, "environment.hours": hours}))
+        if self.network.pooled:
+            self._check_limits()
+        self._tariff = self._read_profile("environment.tariff", written.get("tariff", 0.0))
+        self._limits = {
+            name: {
+                key: self._read_profile(f"environment.limits.{name}.{key}", limit[key])
+                for key in _BOUNDS
+                if key in limit
+            }
+            for name, limit in written["limits"].items()
+        }
+
+    def _check_limits(self) -> None:
+        """Check that a member cannot violate any limit by drawing less than its share."""
+        for name, limit in self.network.written["limits"].items():
+            key = key_path(("environment", "limits", name))
+            if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict):
+                expected = 'only one number, upper, with [fallback]; a member with device = "load" can vary'
+                raise invalid(key, f"got {shown(limit)}", expected)
+            if min(limit.get("coefficients", {}).values(), default=0.0) < 0.0:
+                raise invalid(f"{key}.coefficients", "has a negative number", "numbers >= 0 with [fallback]")
+        for member, own in self._public.items():
+            if not own["coefficients"]:
+                raise invalid("environment.limits", f"none includes {member}", "a limit for every member")
+
+    def describe_terms(self) -> dict[str, Any]:
+        return {"limits": self._limits}
+
+    def list_capacities(self) -> dict[str, float]:
+        return {name: float(self._limits[name]["upper"]) for name in sorted(self._limits)}
+
+    def list_resources(self, member: str) -> Collection[str]:
+        return list(self._public[member]["coefficients"])
+
+    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+        return {"function": str(values["function"])} if "function" in values else {}
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        given, kind, pooled = dict(values), str(values.get("device")), self.network.pooled
+        if pooled and kind in ("battery", "generator"):
+            expected = "a device that only consumes, because a limit cannot oblige a member to supply"
+            raise invalid("device", f"got {shown(kind)}", expected)
+        keys = [key for key in _TIMES.get(kind, ()) if key in given and (pooled or not is_period(given[key]))]
+        times = {key: read_time(key, given.pop(key)) for key in keys}
+        if pooled and kind == "vehicle" and given.get("energy") and "depart" not in times:
+            raise invalid("depart", "missing", TIME)
+        if times.get("arrive", -math.inf) >= times.get("depart", math.inf):
+            raise invalid("depart", f"got {shown(values['depart'])}", "a time after arrive")
+        given |= {key: self._read_profile(key, given[key]) for key in _PROFILES if key in given}
+        tariff = given.pop("tariff", self._tariff)
+        device = self._read_device(member, given, tariff, timed=pooled or bool(times))
+        if pooled and kind == "load":
+            power, most = device["power"], self._to_power(member, fallback)
+            for value in power["values"] if isinstance(power, dict) else [power]:
+                if not 0.0 <= value <= most:
+                    expected = f"0 to {most:g}: the fallback share must cover a load that follows no limit"
+                    raise invalid("power", f"got {value:g}", expected)
+        cones = device.get("second_order") or device.get("exponential")
+        if cones and self.spec.mechanism.prices == "newton":
+            raise invalid("device", "has cones", 'linear constraints, because mechanism.prices = "newton"')
+        rule = "admm" if cones else self._public[member]["rule"]
+        return {"device": device, "times": times, "tariff": tariff, "rule": rule}
+
+    def _read_device(
+        self, member: str, given: Mapping[str, Any], tariff: Any, *, timed: bool
+    ) -> dict[str, Any]:
+        """Validate a device. If it is ``timed``, each decision checks what the device can still reach."""
+        profiles = {key: given[key] for key in _PROFILES if isinstance(given.get(key), dict)}
+        start = max((profile["start"] for profile in profiles.values()), default=0.0)
+        horizon = self._horizon(int(start // self.network.interval))
+        sampled = {**given, **{key: horizon.sample(profile) for key, profile in profiles.items()}}
+        spec = self.vary(
+            {"environment.agents": {member: sampled}, "environment.tariff": horizon.sample(tariff)}
+        )
+        device: dict[str, Any] = spec.environment.agents[member].model_dump(exclude_none=True)
+
+        def locate(values: Mapping[str, Any]) -> Table:
+            return Table(f"environment.agents.{member}", values, horizon.periods, horizon.hours)
+
+        locate({"tariff": spec.environment.tariff}).profile("tariff")
+        if device["device"] == "model":
+            device = compile_model(locate(device), self.network.folder)
+        relaxed = {"energy": 0.0, "low": -math.inf, "high": math.inf} if timed else {}
+        check_device(locate({key: relaxed.get(key, value) for key, value in device.items()}))
+        locate(device).interval("low", "high")
+        return device | profiles
+
+    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+        horizon, public, grants = self._horizon(occasion.number), self._public[member], None
+        if self.network.pooled:
+            grants = Grants(
+                lambda number: self._to_power(member, occasion.limit_of(number)),
+                self.network.guard / self.network.interval,
+                tuple(self.step / weight for weight in public["coefficients"].values()),
+            )
+        plan = plan_device(private, horizon, grants, occasion.memory)
+        own = {
+            **public,
+            "device": plan.device,
+            "tariff": horizon.sample(private["tariff"]),
+            "rule": private["rule"],
+        }
+        if grants is not None:
+            return FirstPeriodBid(self.rules, own, plan, occasion, self.step)
+        check_device(Table("input", plan.device, horizon.periods, horizon.hours))
+        limits = {
+            name: {key: horizon.sample(bound) for key, bound in limit.items()}
+            for name, limit in self._limits.items()
+        }
+        return ScheduleBid(self.mechanism, {**self.rules, "limits": limits}, own, plan, occasion)
+
+    def _horizon(self, first: int) -> Horizon:
+        return Horizon(first, self.spec.environment.periods, self.network.interval)
+
+    def _read_profile(self, key: str, value: Any) -> Any:
+        return read_profile(key, value, self.network.interval, anchored=self.network.pooled)
+
+    def _to_power(self, member: str, shares: Vector) -> float:
+        """Return the largest power that stays within a member's share of each limit."""
+        named = dict(zip(sorted(self._limits), shares, strict=True))
+        return float(min(named[name] / a for name, a in self._public[member]["coefficients"].items()))

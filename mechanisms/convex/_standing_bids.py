@@ -1,0 +1,134 @@
+"""One decision of convex agents in a standing network, with or without fallback shares."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._standing_bids import (
+    NOT_CONVERGED,
+    RepeatedBid,
+    count_steps,
+    run_mechanism,
+)
+from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms, Verdict
+from vicinal.node.consensus.spanning_tree import convergecast
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.mechanisms.convex._program import Array
+    from vicinal.mechanisms.convex._standing_devices import DevicePlan
+    from vicinal.node._standing.pool import Occasion, RollCall
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+
+
+def _adopt_rule(private: Mapping[str, Any], roll: RollCall) -> PrivateInput:
+    """Return the private input with the common price rule: ADMM if any participant needs it."""
+    return {**private, "rule": "admm" if roll.totals.maxima[0] else "newton"}
+
+
+class ScheduleBid(RepeatedBid):
+    """A decision without fallback shares, whose result is the schedule for the whole horizon."""
+
+    def __init__(
+        self, mechanism: Mechanism, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: Occasion
+    ) -> None:
+        super().__init__(mechanism, rules, private, occasion)
+        self._plan, self.terms = plan, Terms(maxima=(float(private["rule"] == "admm"),))
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        self.private = _adopt_rule(self.private, roll)
+        proposal = yield from super().play(config, roll)
+        result = {**(proposal.result or {}), **self._plan.report}
+        if result["status"] == "infeasible":
+            raise NoDecision("no schedules satisfy all limits in this horizon")
+        # Horizons overlap, so charging each horizon's tax would bill a period many times.
+        return Proposal(terms=replace(proposal.terms, sums=(0.0,)), result=result)
+
+
+class FirstPeriodBid(Bid):
+    """A decision that plans the horizon within the participants' fallback shares and grants its first period.
+
+    If the horizon is infeasible, the first period is rationed without payments.
+    """
+
+    def __init__(
+        self, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: Occasion, step: float
+    ) -> None:
+        self._rules, self._private, self._plan, self._occasion, self._step = (
+            rules,
+            private,
+            plan,
+            occasion,
+            step,
+        )
+        self._weights = weights = np.array(
+            [private["coefficients"].get(j, 0.0) for j in sorted(rules["limits"])]
+        )
+        entitled = min(share / a for share, a in zip(occasion.fallback, weights.tolist(), strict=True) if a)
+        wanted = entitled if plan.wanted is None else plan.wanted
+        self._kept, self._extra = min(wanted, entitled), max(0.0, wanted - entitled)
+        self.memory = plan.memory
+        # Fixed loads within their fallback shares need no search.
+        active = plan.device["device"] != "load" or np.max(plan.device["power"]) > entitled
+        self.terms = Terms(
+            tuple(np.r_[weights * self._kept, weights * self._extra].tolist()),
+            (float(private["rule"] == "admm"), float(active)),
+        )
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool, status, converged = np.array(roll.pool), "optimal", True
+        power, price, schedule = self._ration(roll), np.zeros(len(pool)), None
+        if roll.totals.maxima[1]:
+            limits = {j: {"upper": x} for j, x in zip(sorted(self._rules["limits"]), roll.pool, strict=True)}
+            rules, private = {**self._rules, "limits": limits}, _adopt_rule(self._private, roll)
+            result = yield from run_mechanism(config, self._occasion.number, rules, private)
+            status, converged = result.status, result.satisfied or result.status == "infeasible"
+            if status == "optimal":
+                schedule = list(result.allocation)
+                quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * private["hours"]
+                power, price = yield from self._settle(config.agent, roll, max(0.0, schedule[0]), quotes)
+        else:
+            schedule = np.full(self._rules["periods"], self._plan.device["power"]).tolist()
+        supplies = schedule is not None and min(schedule) * self._weights.max() < -self._step
+        payment = float(price @ (self._weights * power - self._occasion.fallback)) + 0.0
+        return Proposal(
+            steps=count_steps(self._weights * power, self._step, roll.members),
+            price=tuple(price.tolist()),
+            payment=payment,
+            terms=Terms((payment,), (float(not converged), float(supplies), float(status == "infeasible"))),
+            result={"status": status, "plan": schedule, **self._plan.report},
+        )
+
+    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+        stalled, supplies, infeasible = totals.maxima
+        faults = {
+            NOT_CONVERGED: stalled,
+            "the plan needs a member to supply, which no limit ensures": supplies,
+        }
+        figures = {"feasible": not infeasible, "payments": totals.sums[0]}
+        return Verdict(tuple(text for text, found in faults.items() if found), figures)
+
+    def _ration(self, roll: RollCall) -> float:
+        """Return what this member wants of its fallback share, plus its proportion of the unwanted shares."""
+        kept, extra = np.reshape(roll.totals.sums, (2, -1))
+        return self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0))
+
+    def _settle(
+        self, member: str, roll: RollCall, power: float, quotes: Array
+    ) -> Generator[Say, Heard, tuple[float, Array]]:
+        """Return the first period's power and prices without the search's small overloads and stray prices."""
+        found = yield from convergecast(member, (self._weights * power).tolist(), quotes.tolist())
+        load, pool = np.array(found.total), np.array(roll.pool)
+        price = np.where(pool - load <= roll.members * self._step, found.maxima, 0.0)
+        return power * self._fit(load, pool), price
+
+    def _fit(self, load: Array, room: Array) -> float:
+        """Return the largest factor, at most 1, that makes the load fit on each of this member's limits."""
+        over = (self._weights > 0.0) & (load > room)
+        return float((room[over] / load[over]).min(initial=1.0))

@@ -1,0 +1,209 @@
+"""Turn an owner's device into its problem for one horizon, and carry its state between decisions."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._standing_bids import (
+    take_fingerprint,
+)
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.convex._program import Array, series
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.mechanisms.convex._standing_time import Horizon
+    from vicinal.node._standing.pool import Vector
+
+_IDLE = {"device": "load", "power": 0.0}
+# After an outage, at most this many intervals are read from the ledger.
+_LONGEST_GAP = 10_000
+# Interior-point methods need a choice of schedules. A device keeps this fraction of its power free to vary.
+_LEEWAY = 1e-3
+
+
+@dataclass(frozen=True)
+class Grants:
+    """The limits that a device follows, as power.
+
+    Attributes:
+        limit_of: returns the limit in an earlier interval, given its number.
+        delay: the fraction of an interval by which the guard time delays a rise of the limit.
+        steps: the power that one step of each of the device's limits stands for.
+    """
+
+    limit_of: Callable[[int], float]
+    delay: float
+    steps: Vector
+
+    def average(self, span: Horizon, power: float) -> Array:
+        """Return the mean power of a device that drew all it could in each period of the past."""
+        limits = np.minimum([self.limit_of(span.first + k) for k in range(-1, span.periods)], power)
+        return np.asarray(limits[1:] - self.delay * np.maximum(np.diff(limits), 0.0))
+
+
+@dataclass(frozen=True)
+class DevicePlan:
+    """A device's problem for one horizon.
+
+    Attributes:
+        device: the device as the clearing mechanism takes it.
+        wanted: the power that it asks for now if the horizon is infeasible; None for its fallback share.
+        memory: its state at the start of the horizon, for the next decision.
+        report: what the owner is told about that state.
+    """
+
+    device: Mapping[str, Any]
+    wanted: float | None = None
+    memory: Mapping[str, Any] | None = None
+    report: Mapping[str, float] = field(default_factory=dict)
+
+
+def plan_device(
+    own: Mapping[str, Any], horizon: Horizon, grants: Grants | None, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    """Return a device's problem. Without ``grants``, its state is the one that the owner reported.
+
+    Args:
+        own: the checked input, with the keys ``device`` and ``times``.
+    """
+    kind = own["device"]["device"]
+    if kind == "vehicle":
+        return _plan_vehicle(own, horizon, grants, memory)
+    if kind == "heat-pump" and grants is not None:
+        return _plan_heat_pump(own, horizon, grants, memory)
+    if kind == "load" and grants is not None:
+        # A load cannot wait for the guard time, so it asks for a rise one period early, in whole steps.
+        longer = replace(horizon, periods=horizon.periods + 1)
+        power = series(longer.sample(own["device"]["power"]), longer.periods)
+        power = np.maximum(power[:-1], power[1:])
+        power = np.max([np.ceil(np.round(power / step, 6)) * step for step in grants.steps], axis=0)
+        return DevicePlan({"device": "load", "power": power.tolist()}, float(power[0]))
+    return DevicePlan({key: horizon.sample(value) for key, value in own["device"].items()})
+
+
+def _recall(
+    own: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
+) -> tuple[float, Horizon, dict[str, Any]]:
+    """Return the newest known value of a state, the intervals since then, and the start of the next memory.
+
+    The owner's report counts if it differs from the one that the remembered state came from.
+    """
+    report = take_fingerprint(key, own["device"][key], own["times"])
+    if memory is not None and memory.get("report") == report:
+        state, elapsed = memory["state"], horizon.first - memory["number"]
+    elif "measured" in own["times"]:
+        state, elapsed = own["device"][key], math.floor(-horizon.locate(own["times"]["measured"]))
+    else:
+        state, elapsed = own["device"][key], 1  # a decision is made during the interval before its own
+    elapsed = min(max(elapsed, 0), _LONGEST_GAP)
+    past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
+    return state, past, {"report": report, "number": horizon.first}
+
+
+def _plan_vehicle(
+    own: Mapping[str, Any], horizon: Horizon, grants: Grants | None, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    device, times, periods = own["device"], own["times"], horizon.periods
+    energy, power, gain = device["energy"], device["power"], device.get("efficiency", 1.0) * horizon.hours
+    arrive = (
+        math.ceil(horizon.locate(times["arrive"])) if "arrive" in times else device.get("arrive", -math.inf)
+    )
+    depart = (
+        math.floor(horizon.locate(times["depart"])) if "depart" in times else device.get("depart", periods)
+    )
+    if grants is not None:
+        energy, past, memory = _recall(own, "energy", horizon, memory)
+        offsets = np.arange(-past.periods, 0)
+        charged = grants.average(past, power)[(arrive <= offsets) & (offsets < depart)]
+        memory["state"] = energy = max(0.0, energy - gain * math.fsum(charged))
+    arrive = max(arrive, 0)
+    stay, planned = max(depart - arrive, 0), min(depart, periods) - arrive
+    delay = 0.0 if grants is None else grants.delay
+    before = 0.0 if grants is None or arrive else min(power, grants.limit_of(horizon.first - 1))
+    lost = delay * (power - before)
+    report = {"energy": energy, "shortfall": max(0.0, energy - gain * max(0.0, stay * power - lost))}
+    if planned <= 0 or not energy or not power:
+        return DevicePlan(_IDLE, 0.0, memory, report)
+    # If the departure lies beyond the horizon, plan the horizon's proportion of the energy.
+    due = energy * (planned / stay)
+    # Rounding a share down costs up to a step in its period, and again during the next guard time.
+    reserve = 0.0 if grants is None else (1 + delay) * max(grants.steps)
+    need, use = due / gain + planned * reserve, np.eye(periods, planned, -arrive)
+    if need >= (planned - (0.0 if grants is None else _LEEWAY)) * power - lost:
+        problem = {"device": "load", "power": (power * use.sum(axis=1)).tolist()}
+    elif grants is None:
+        problem = {**device, "energy": due, "arrive": arrive, "depart": arrive + planned}
+    else:
+        problem = _model_delayed_charging(
+            use, need, power, before, delay, device.get("quadratic", 0.0) * horizon.hours
+        )
+    wanted = 0.0 if arrive else min(power, (energy / gain + reserve) / (1 - delay))
+    return DevicePlan(problem, wanted, memory, report)
+
+
+def _model_delayed_charging(
+    use: Array, need: float, power: float, before: float, delay: float, square: float
+) -> dict[str, Any]:
+    """Return the program of a charger whose mean powers must add up to ``need``.
+
+    Its variables are each period's limit, and the power during each guard time. The latter is at most the
+    limits of that period and the previous one. ``before`` is the limit before the first period.
+    """
+    n, top = use.shape[1], min(power, 2 * need / (1 - delay))
+    skipped = int(
+        before <= _LEEWAY * top
+    )  # the first guard time has no variable if no power is allowed in it
+    limit, guarded = np.split(np.eye(2 * n - skipped), [n])
+    previous = (np.eye(n, k=-1) @ limit)[skipped:]
+    rows = np.vstack([limit, guarded - previous, guarded - limit[skipped:], -guarded, -limit[:skipped]])
+    right = np.zeros(len(rows))
+    right[:n], right[n] = top, 0.0 if skipped else min(before, top)
+    return {
+        "device": "program",
+        "q": [0.0] * limit.shape[1],
+        "P": (2 * square * limit.T @ limit).tolist(),
+        "U": (use @ limit).tolist(),
+        "A": [((1 - delay) * limit.sum(axis=0) + delay * guarded.sum(axis=0)).tolist()],
+        "b": [need],
+        "G": rows.tolist(),
+        "h": right.tolist(),
+    }
+
+
+def _plan_heat_pump(
+    own: Mapping[str, Any], horizon: Horizon, grants: Grants, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    device, power = own["device"], own["device"]["power"]
+    retained = math.exp(-horizon.hours / (device["resistance"] * device["capacitance"]))
+    warming = (1 - retained) * device["resistance"] * device["cop"]
+
+    def cool(temperature: float, outside: float) -> float:
+        return retained * temperature + (1 - retained) * outside
+
+    def sample(span: Horizon) -> list[list[float]]:
+        return [series(span.sample(device[key]), span.periods).tolist() for key in ("outside", "low", "high")]
+
+    start, past, memory = _recall(own, "start", horizon, memory)
+    outside, _, high = sample(past)
+    for k, granted in enumerate(grants.average(past, power).tolist()):
+        unheated = cool(start, outside[k])
+        start = max(unheated, min(unheated + warming * granted, high[k]))  # a thermostat stops at ``high``
+    outside, low, high = sample(horizon)
+    wanted = min(power, max(0.0, ((low[0] + high[0]) / 2 - cool(start, outside[0])) / warming))
+    # Widen the comfort band where the room cannot reach it, so that a cold room heats at full power.
+    coldest = warmest = start
+    for k in range(horizon.periods):
+        if low[k] > high[k]:
+            raise invalid("high", f"got {high[k]:g} in period {k}", f"at least low, {low[k]:g}")
+        coldest = cool(coldest, outside[k]) + warming * power * _LEEWAY
+        warmest = cool(warmest, outside[k]) + warming * power * (1 - _LEEWAY)
+        low[k], high[k] = min(low[k], warmest), max(high[k], coldest)
+        coldest, warmest = max(coldest, low[k]), min(warmest, high[k])
+    problem = {**device, "start": start, "outside": outside, "low": low, "high": high}
+    return DevicePlan(problem, wanted, {**memory, "state": start}, {"temperature": start})

@@ -1,0 +1,91 @@
+"""Times and profiles that stay fixed in time while the horizon of a standing network moves."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import numpy as np
+
+from vicinal.interface._standing import check_keys
+from vicinal.interface.errors import invalid, shown
+
+TIME = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
+# Smaller numbers count periods, and larger ones are probably milliseconds.
+_UNIX_TIMES = (1e9, 1e10)
+
+
+def is_period(value: Any) -> bool:
+    """Return whether a value counts periods from the start of the horizon, rather than being a time."""
+    return type(value) in (int, float) and value < _UNIX_TIMES[0]
+
+
+def read_time(key: str, value: Any) -> float:
+    """Return a time in Unix seconds, or raise ``Invalid``."""
+    if type(value) in (int, float) and _UNIX_TIMES[0] <= value < _UNIX_TIMES[1]:
+        return float(value)
+    try:
+        time = value if isinstance(value, datetime) else datetime.fromisoformat(value)
+    except (TypeError, ValueError):
+        time = None
+    if time is None or time.tzinfo is None:
+        raise invalid(key, f"got {shown(value)}", TIME)
+    return time.timestamp()
+
+
+def read_profile(key: str, value: Any, interval: float, *, anchored: bool) -> Any:
+    """Validate a profile that is a table, and return it as JSON data. Return other values unchanged.
+
+    Args:
+        anchored: whether to refuse a bare list, whose entries would move with the horizon.
+    """
+    if anchored and isinstance(value, list):
+        expected = "a number, or { start = TIME, values = [...] }, because the horizon moves"
+        raise invalid(key, f"got {shown(value)}", expected)
+    if not isinstance(value, dict):
+        return value
+    check_keys(value, ["start", "values"], ["every", "repeat"], within=key)
+    values, every, repeat = value["values"], value.get("every", interval), value.get("repeat", False)
+    if not isinstance(values, list) or not values or not all(map(_is_number, values)):
+        raise invalid(f"{key}.values", f"got {shown(values)}", "a list of finite numbers")
+    if not _is_number(every) or every < interval:
+        raise invalid(f"{key}.every", f"got {shown(every)}", f"at least decisions.interval, {interval:g} s")
+    if not isinstance(repeat, bool):
+        raise invalid(f"{key}.repeat", f"got {shown(repeat)}", "true or false")
+    start = read_time(f"{key}.start", value["start"])
+    return {"start": start, "every": float(every), "repeat": repeat, "values": [*map(float, values)]}
+
+
+def _is_number(value: Any) -> bool:
+    return type(value) in (int, float) and math.isfinite(value)
+
+
+@dataclass(frozen=True)
+class Horizon:
+    """Consecutive intervals of a standing network, beginning with the one numbered ``first``."""
+
+    first: int
+    periods: int
+    interval: float
+
+    @property
+    def hours(self) -> float:
+        """The length of a period in hours."""
+        return self.interval / 3600
+
+    def sample(self, profile: Any) -> Any:
+        """Return a profile's value in the middle of each period. Return anything but a table unchanged."""
+        if not isinstance(profile, dict):
+            return profile
+        times = (self.first + np.arange(self.periods) + 0.5) * self.interval
+        entries = ((times - profile["start"]) // profile["every"]).astype(int)
+        count = len(profile["values"])
+        return np.take(
+            profile["values"], entries % count if profile["repeat"] else entries, mode="clip"
+        ).tolist()
+
+    def locate(self, time: float) -> float:
+        """Return the number of periods from the start of the horizon to a time."""
+        return round(time / self.interval - self.first, 4)

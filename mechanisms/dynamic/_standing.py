@@ -1,0 +1,37 @@
+"""Dynamic games in standing networks. Each decision is one whole game."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys, read_choice
+from vicinal.interface.errors import invalid
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class GameAdapter(StandingAdapter):
+    """A player's input is its initial type. A member that only relays messages has an empty input."""
+
+    private_keys = ("types",)
+
+    def check_public(self) -> None:
+        players = self.spec.environment.players
+        for member, player in players.items() if isinstance(players, dict) else ():
+            if player.type is not None:
+                raise invalid(f"environment.players.{member}.type", "given", PRIVATE)
+        self._placeholders = self.build(self.spec)
+        self.check_forecast(self._placeholders)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        own, section = self._placeholders[member], self.spec.environment
+        if "type" not in own:
+            check_keys(values, ())
+            return own
+        key, types = ("cost", section.costs) if "cost" in own else ("name", section.players[member].types)
+        kind = read_choice(values, "type", types)
+        return {**own, "type": kind, key: types[kind]}

@@ -1,0 +1,42 @@
+"""Fair sharing in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import StandingAdapter, read_choice
+from vicinal.interface._standing_custom import CustomAdapter
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class TypesAdapter(StandingAdapter):
+    """An owner's input is its type. The possible types and the priors are public."""
+
+    private_keys = ("values", "counts", "seed")
+
+    def check_public(self) -> None:
+        self._placeholders = self.build(self.spec)
+        self.check_forecast(self._placeholders)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        types = self.spec.environment.types
+        kind = read_choice(values, "value", types)
+        return {**self._placeholders[member], "theta": types[kind], "kind": kind}
+
+
+class OwnTypesAdapter(CustomAdapter):
+    """A user's ``FairSharing`` mechanism, in which each member has its own public list of types."""
+
+    def check_public(self) -> None:
+        types = self.spec.mechanism.types
+        first = {i: (types.get(i) or [0.0])[0] for i in self.network.graph}
+        self._placeholders = self.build(self.vary({"environment.values": first}))
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        types = self.spec.mechanism.types[member]
+        return {**self._placeholders[member], "value": types[read_choice(values, "value", types)]}

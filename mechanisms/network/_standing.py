@@ -1,0 +1,59 @@
+"""Shared links in standing networks. Routes, coefficients and groups are public, and utilities are private."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import StandingAdapter
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.network._standing_links import LinksBid
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.environment.valuations import draw_valuations
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Bid, Occasion, Vector
+
+
+class LinksAdapter(StandingAdapter):
+    """An owner's input is its utility of a rate. Fallback shares are amounts of each link's capacity."""
+
+    private_keys = ("valuations",)
+
+    def check_public(self) -> None:
+        self._public = self.build(self.spec)
+        if self.network.pooled and not self.rules.get("corners"):
+            expected = "defaults = 2 and price-taking agents, because a partition can leave a link one user"
+            raise invalid("fallback", "given", expected)
+
+    def describe_terms(self) -> dict[str, Any]:
+        # With fallback shares, participants announce their routes, so a newcomer does not change the terms.
+        return {"links": self.list_capacities()} if self.network.pooled else super().describe_terms()
+
+    def list_capacities(self) -> dict[str, float]:
+        if self.spec.mechanism.name != "unicast":
+            return super().list_capacities()
+        links = {name: link for own in self._public.values() for name, link in own["links"].items()}
+        return {name: links[name]["capacity"] for name in sorted(links)}
+
+    def list_resources(self, member: str) -> Collection[str]:
+        return list(self._public[member]["links"])
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        section = self.vary({"environment.valuations.agents": {member: dict(values)}}).environment
+        own = {**self._public[member], "valuation": draw_valuations(section, [member], 0)[member]}
+        try:
+            contract_of(member, self.rules, own)
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            raise invalid("input", got, expected or "another utility") from None
+        return own
+
+    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+        if not self.network.pooled:
+            return super().create_bid(member, private, occasion)
+        links = private["links"]
+        route = tuple(links[j]["coefficients"][member] if j in links else 0.0 for j in self.list_capacities())
+        return LinksBid(self, private["valuation"], route, occasion)

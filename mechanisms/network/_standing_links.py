@@ -1,0 +1,159 @@
+"""Divide the participants' fallback shares of links with the unicast mechanism, and bound the error.
+
+docs/standing-mechanisms.md derives the bound.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+import numpy as np
+
+from vicinal.interface._standing_bids import (
+    count_steps,
+    judge_accuracy,
+    run_mechanism,
+    take_fingerprint,
+)
+from vicinal.mechanisms.network.contracts.unicast import P
+from vicinal.mechanisms.network.contracts.valuations import Valuation, build, demand
+from vicinal.mechanisms.network.environment import building
+from vicinal.node._standing.pool import Bid, Proposal, Terms, Verdict
+from vicinal.node.consensus.flooding import set_flooding
+from vicinal.node.consensus.spanning_tree import LARGEST, convergecast
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.interface._standing import StandingAdapter
+    from vicinal.node._standing.pool import Occasion, RollCall, Vector
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.node.protocol.numbers import Vector as Array
+
+_IDLE = {"family": "log", "w": 0.0, "s": 1.0}
+_ROUNDING = 4 * sys.float_info.epsilon
+
+
+class LinksBid(Bid):
+    """One member's part in a decision on unicast links.
+
+    Args:
+        route: the capacity of each link that one unit of the member's rate takes; 0 for unused links.
+    """
+
+    def __init__(
+        self, adapter: StandingAdapter, utility: Mapping[str, Any], route: Vector, occasion: Occasion
+    ) -> None:
+        self._adapter, self._utility, self._occasion = adapter, dict(utility), occasion
+        self._route = np.array(route)
+        self.fingerprint = take_fingerprint(adapter.rules, utility, route, occasion.fallback, adapter.step)
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool, used = np.array(roll.pool), self._route > 0.0
+        # A member that wants nothing, or needs a link of which the participants own nothing, only relays.
+        highest = float((pool[used] / self._route[used]).min()) if self._utility["w"] else 0.0
+        route = self._route * (highest > 0.0)
+        rate, quotes, converged = yield from self._allocate(config, pool, route)
+        found = yield from convergecast(config.agent, (route * rate).tolist(), quotes)
+        load, price = np.array(found.total), np.array(found.maxima)
+        # The mechanism leaves a safety margin on every link. Filling it gives a smaller duality gap.
+        fill = min((pool[load > 0.0] / load[load > 0.0]).tolist(), default=1.0)
+        rate, load = min(rate * fill, highest), load * fill
+        response = _Response(build(self._utility), float(route @ price), highest)
+        found = yield from convergecast(
+            config.agent, [min(response.bound_loss(rate), LARGEST / roll.members)]
+        )
+        gap = found.total[0] + math.fsum(price * (np.abs(pool - load) + _ROUNDING * pool))
+        distance = route * max(abs(rate - response.bound_rate(gap, end)) for end in (0.0, highest))
+        payment = float(price @ (route * rate - self._occasion.fallback)) + 0.0
+        return Proposal(
+            steps=count_steps(route * rate, self._adapter.step, roll.members),
+            price=tuple(price.tolist()),
+            payment=payment,
+            terms=Terms((payment, *distance.tolist()), (float(not converged),)),
+            result={"allocation": rate},
+        )
+
+    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+        allowed = roll.members * self._adapter.step
+        return judge_accuracy(max(totals.sums[1:]), totals.sums[0], allowed, converged=not totals.maxima[0])
+
+    def _allocate(
+        self, config: AgentConfig, pool: Array, route: Array
+    ) -> Generator[Say, Heard, tuple[float, list[float], bool]]:
+        """Run the mechanism. Return this member's rate, its price of each link, and whether it converged."""
+        me, near, adapter = config.agent, config.in_neighbours, self._adapter
+        diameter = (yield from survey(me)).diameter
+        accepts = shapes.row(shapes.many(shapes.AMOUNT, len(pool), len(pool)), shapes.IDS)
+        announced = yield from set_flooding(
+            me, (tuple(route.tolist()), near), near, diameter, accepts=accepts
+        )
+        routes = {i: own for i, (own, _) in announced.items()}
+        if not any(map(any, routes.values())):
+            return 0.0, [0.0] * len(pool), True
+        graph = nx.Graph({i: [j for j in others if j in routes] for i, (_, others) in announced.items()})
+        network = _build_network(routes, graph, pool.tolist())
+        utilities = dict.fromkeys(routes, self._utility if route.any() else _IDLE)
+        private = building.told(network, adapter.spec.environment, adapter.spec.mechanism, utilities)[me]
+        stopping = adapter.rules["stopping"]
+        if stopping["scale"] is None:
+            # Ask for the accuracy that the verdict needs: a small fraction of a step on every link.
+            largest = max(map(max, routes.values()))
+            tolerance = min(stopping["tolerance"], 0.1 * adapter.step / float(pool.max()))
+            stopping = {**stopping, "scale": float(pool.max()) / largest, "tolerance": tolerance}
+        rules = {**adapter.rules, "stopping": stopping}
+        result = yield from run_mechanism(config, self._occasion.number, rules, private)
+        quotes = [max(0.0, result.quotes[f"link-{k}"][P]) if a else 0.0 for k, a in enumerate(route)]
+        return result.allocation, quotes, result.satisfied
+
+
+def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[float]) -> building.LinkNetwork:
+    """Return the participants' links, with relays wherever a link's users are not connected directly."""
+    links: dict[str, dict[str, Any]] = {}
+    for k, capacity in enumerate(pool):
+        if users := {i: route[k] for i, route in routes.items() if route[k]}:
+            relays = set()
+            if not nx.is_connected(graph.subgraph(users)):
+                paths = nx.single_source_shortest_path(graph, min(users))
+                relays = {j for i in users for j in paths[i]} - users.keys()
+            links[f"link-{k}"] = {"capacity": capacity, "coefficients": users, "relays": sorted(relays)}
+    # The protocol needs a link for every agent, so each member without a route gets an imaginary one.
+    rate = min(link["capacity"] / sum(link["coefficients"].values()) for link in links.values())
+    for k, (i, route) in enumerate(routes.items()):
+        if not any(route):
+            links[f"idle-{k}"] = {"capacity": rate, "coefficients": {i: 1.0}, "relays": []}
+    return building.LinkNetwork(dict(sorted(links.items())), {}, tuple(routes))
+
+
+class _Response:
+    """A member's best rate at a price, and bounds on the surplus that it loses at other rates.
+
+    The bounds use only slopes, because differences of utilities would be lost in rounding.
+    """
+
+    def __init__(self, utility: Valuation, price: float, highest: float) -> None:
+        self._utility, self._price = utility, price
+        self._best = demand(utility, price, 0.0, highest)
+
+    def bound_loss(self, rate: float) -> float:
+        """Return an upper bound on the surplus lost at this rate."""
+        distance = abs(rate - self._best)
+        return distance and distance * abs(self._utility.slope(rate) - self._price)
+
+    def bound_rate(self, loss: float, end: float) -> float:
+        """Return a rate between the best one and ``end`` beyond which more than ``loss`` is lost."""
+        near, far = self._best, end
+        for _ in range(60 if near != far else 0):
+            rate = (near + far) / 2
+            halfway = (self._best + rate) / 2
+            # By concavity, the second half of the way loses at least its length times its first slope.
+            if (rate - halfway) * (self._price - self._utility.slope(halfway)) > loss:
+                far = rate
+            else:
+                near = rate
+        return far

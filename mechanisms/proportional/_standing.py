@@ -1,0 +1,123 @@
+"""Two-sided markets in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys
+from vicinal.interface._standing_bids import (
+    RepeatedBid,
+)
+from vicinal.interface.errors import Invalid, invalid, key_path
+from vicinal.mechanisms.proportional.bidding import CONSUMER, RESOURCE, SUPPLIER, fewest_suppliers
+from vicinal.mechanisms.proportional.curves import build
+from vicinal.mechanisms.proportional.drawing import check_defaults, checked_curve
+from vicinal.mechanisms.proportional.environment import _given
+from vicinal.mechanisms.proportional.guarantee import bends
+from vicinal.mechanisms.proportional.mechanism import FINEST
+from vicinal.mechanisms.proportional.sections import PlayerSection
+from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms
+from vicinal.node.consensus.spanning_tree import LARGEST
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Occasion, RollCall, Vector
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+
+_CURVES = ("valuation", "cost")
+
+
+class MarketAdapter(StandingAdapter):
+    """A player's input is its valuation or its cost, so it may change sides between decisions."""
+
+    private_keys = ("valuations", "costs", "consumers", "suppliers")
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        for member, player in _list_players(section).items():
+            for key in sorted(player.keys() & PlayerSection.model_fields.keys()):
+                raise invalid(key_path(("environment", "players", member, key)), "given", PRIVATE)
+
+    def check_public(self) -> None:
+        if self.rules.get("guarantee") and (self.rules["answers"], self.rules["power"]) != ("strategic", 1.0):
+            raise invalid("mechanism.guarantee", "got true", "strategic answers and power = 1 with it")
+
+    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+        forms = {key: str(values[key].get("form")) for key in _CURVES if isinstance(values.get(key), dict)}
+        return {f"{key}.form": form for key, form in forms.items() if ":" in form}
+
+    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+        changes_side = any(key in update and key not in base for key in _CURVES)
+        return super().merge({} if changes_side else base, update)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        if member == self.spec.environment.resource:
+            check_keys(values, ())
+            return {"role": RESOURCE}
+        own = _given(self.vary({"environment.players": {member: dict(values)}}).environment, [member])[member]
+        check_defaults({member: own}, self.spec.defaults)
+        # The real supply is known only after the roll call, which checks a valuation again.
+        checked_curve(member, own, 1.0, "input")
+        covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
+        if covered and (why := bends(build(own["cost"]), own.get("capacity", 1.0))):
+            raise invalid("cost", why, "a convex slope that starts at 0, because mechanism.guarantee = true")
+        return own
+
+    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+        bid = _MarketBid(self.mechanism, self.rules, private, occasion)
+        capacity = private.get("capacity", 1.0)
+        if private["role"] == SUPPLIER:
+            bid.terms = Terms((0.0, 1.0, capacity), (capacity, -capacity))
+        else:
+            bid.terms = Terms((float(private["role"] == CONSUMER), 0.0, 0.0), (0.0, -LARGEST))
+        return bid
+
+
+class NetworkMarketAdapter(MarketAdapter):
+    """A consumer's source and sink and a supplier's edge are public, because they determine the graph."""
+
+    @classmethod
+    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        super().complete(section, environment, pooled=pooled)
+        for player in _list_players(section).values():
+            player["cost" if "edge" in player else "valuation"] = {"form": "linear", "slope": 1.0}
+
+    def check_public(self) -> None:
+        self.build(self.spec)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        public = self.network.written["players"].get(member)
+        check_keys(values, (), () if public is None else PlayerSection.model_fields)
+        changes = {} if public is None else {f"environment.players.{member}": {**public, **values}}
+        return self.build(self.vary(changes))[member]
+
+
+class _MarketBid(RepeatedBid):
+    """A decision whose roll call checks the conditions that depend on several owners' inputs."""
+
+    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
+        needed = fewest_suppliers({"answers": None, **self.rules})
+        if not consumers or suppliers < needed:
+            raise NoDecision(
+                f"the market has {consumers:g} consumers and {suppliers:g} suppliers; it needs 1 and {needed}"
+            )
+        if largest != -negated and self.rules.get("guarantee"):
+            raise NoDecision("the suppliers' capacities differ, which mechanism.guarantee = true excludes")
+        if largest != -negated and FINEST * largest / -negated > self.rules["stopping"]["tolerance"]:
+            raise NoDecision("the smallest supplier would be lost in rounding; raise stopping.tolerance")
+        if self.private["role"] == CONSUMER:
+            try:
+                checked_curve(config.agent, self.private, supply, "valuation")
+            except Invalid as error:
+                raise NoDecision(str(error)) from None
+        return (yield from super().play(config, roll))
+
+
+def _list_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the well-formed entries of an unvalidated ``players`` table. Validation reports the others."""
+    players = section.get("players")
+    return {i: x for i, x in players.items() if isinstance(x, dict)} if isinstance(players, dict) else {}

@@ -1,0 +1,41 @@
+"""The trading post and max-min sharing in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._standing import StandingAdapter, check_keys
+from vicinal.interface.errors import invalid, listed, shown
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node._standing.pool import Vector
+
+
+class NeedsAdapter(StandingAdapter):
+    """The links that each member may need are public, because they determine the graph.
+
+    An owner's input selects the links that it needs now; by default all of them.
+    """
+
+    private_keys = ("draw",)
+
+    def check_public(self) -> None:
+        self._public = self.build(self.spec)
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        own = dict(self._public[member])
+        check_keys(values, (), ["needs"] if own["needs"] and not self.spec.environment.informed else [])
+        if "needs" not in values:
+            return own
+        needs, allowed = values["needs"], list(own["needs"])
+        if not isinstance(needs, list) or not all(link in allowed for link in needs):
+            raise invalid("needs", f"got {shown(needs)}", f"a list with any of {listed(allowed)}")
+        for key in own.keys() & {"needs", "coefficients", "opening"}:
+            own[key] = {link: value for link, value in own[key].items() if link in needs}
+        if not needs:
+            own.pop("reach", None)
+            own["idle"] = True
+        return own
