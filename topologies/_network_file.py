@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, ValidationError
-from vicinal.node._standing.config import NetworkConfig
 
 from vicinal.interface import plugins
 from vicinal.interface._standing import PRIVATE, PublicNetwork, StandingAdapter, check_keys
 from vicinal.interface._standing_custom import CustomAdapter
 from vicinal.interface.errors import ScenarioError, did_you_mean, invalid, key_path, listed, shown
 from vicinal.interface.section import Section
+from vicinal.node._standing.config import NetworkConfig
 from vicinal.node.protocol.imports import resolve
 from vicinal.topologies import scenario
 from vicinal.topologies._network_file_inputs import OwnerPool
@@ -40,8 +40,6 @@ _REFUSED = {
     "faults": "no such table: faults are injected only into single runs",
     "record": "no such table: each member records its decisions in its ledger",
 }
-# Shares are counted in whole steps. With more steps than this, rounding errors approach the size of a step.
-_MOST_STEPS = 1e12
 
 
 class _Decisions(Section):
@@ -196,8 +194,6 @@ def _read_fallback(table: Any, adapter: StandingAdapter) -> dict[str, Vector]:
     graph, capacities = adapter.network.graph, adapter.list_capacities()
     if not isinstance(table, dict):
         raise invalid("fallback", f"got {shown(table)}", "a table: member = its share without a decision")
-    if adapter.step < (finest := max(capacities.values()) / _MOST_STEPS):
-        raise invalid("decisions.step", f"got {adapter.step:g}", f"at least {finest:g} for these capacities")
     shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
     for member, given in table.items():
         key = key_path(("fallback", member))

@@ -122,7 +122,7 @@ class FirstPeriodBid(Bid):
     def _settle(
         self, member: str, roll: RollCall, power: float, quotes: Array
     ) -> Generator[Say, Heard, tuple[float, Array]]:
-        """Return the first period's power and prices without the search's small overloads and stray prices."""
+        """Return the first period's power and prices without the search's small errors."""
         found = yield from convergecast(member, (self._weights * power).tolist(), quotes.tolist())
         load, pool = np.array(found.total), np.array(roll.pool)
         price = np.where(pool - load <= roll.members * self._step, found.maxima, 0.0)

@@ -1,4 +1,4 @@
-"""Shared links in standing networks. Routes, coefficients and groups are public, and utilities are private."""
+"""Shared links in standing networks. Routes and groups are public, and utilities are private."""
 
 from __future__ import annotations
 

@@ -9,7 +9,8 @@ from vicinal.interface._standing_bids import (
     RepeatedBid,
 )
 from vicinal.interface.errors import Invalid, invalid, key_path
-from vicinal.mechanisms.proportional.bidding import CONSUMER, RESOURCE, SUPPLIER, fewest_suppliers
+from vicinal.mechanisms.proportional.agent import RESOURCE
+from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, fewest_suppliers
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.drawing import check_defaults, checked_curve
 from vicinal.mechanisms.proportional.environment import _given
