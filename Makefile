@@ -75,19 +75,17 @@ images:
 	    exit 1; }
 	@$(IMAGE) --target recorder --tag vicinal-recorder:$(VERSION) .
 
-# Regenerate the demos in docker/ with new secrets, which are never committed.
-HOSTS_hosts-1000 := --hosts 2
+# Regenerate the demos in docker/ from their scenarios.
+REGENERATE = $(BIN)/vicinal compose docker/$(1)/scenario.toml --out docker/$(1) --build ../.. --self-contained
 demos: $(VENV)/.installed
-	$(BIN)/vicinal compose docker/tree-7/scenario.toml --out docker/tree-7 --build ../..
-	$(BIN)/vicinal compose docker/er-31/scenario.toml --out docker/er-31 --build ../..
-	$(BIN)/vicinal compose docker/hosts-1000/scenario.toml --out docker/hosts-1000 --build ../.. $(HOSTS_hosts-1000)
+	$(call REGENERATE,tree-7)
+	$(call REGENERATE,er-31)
+	$(call REGENERATE,hosts-1000) --hosts 2
 
 # Run one demo to its end: make docker-demo DEMO=er-31. BROKER replaces the pinned Mosquitto 2 image.
 DEMO ?= tree-7
-docker-demo: $(VENV)/.installed images
-	$(BIN)/vicinal compose docker/$(DEMO)/scenario.toml --out docker/$(DEMO) --build ../.. $(HOSTS_$(DEMO)) \
-	    $(if $(BROKER),--broker-image $(BROKER))
-	@sh docker/$(DEMO)/play.sh
+docker-demo: images
+	@$(if $(BROKER),VICINAL_BROKER_IMAGE=$(BROKER)) sh docker/$(DEMO)/play.sh
 
 # Install the checkout with the extras $(1). pip does not compile an editable package, and with
 # PYTHONDONTWRITEBYTECODE every process would recompile it.

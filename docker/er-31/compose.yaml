@@ -1,11 +1,11 @@
 # Written by `vicinal compose` from the scenario er-31. Edit the scenario, not this file.
-# This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
-# 
-#     sh play.sh
+# This file contains no secrets. The service `setup` generates them for each run. Start the project with:
+#
+#     docker compose up
 
 name: vicinal-er-31
 x-process: &process
-  user: ${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}
+  user: 10001:10001
   read_only: true
   init: true
   cap_drop:
@@ -25,7 +25,7 @@ x-agent: &agent
   <<: *process
   image: vicinal-agent:0.2.0
   pull_policy: never
-  attach: false
+  attach: true
   ulimits:
     nofile: 4096
   command:
@@ -65,7 +65,107 @@ x-agent: &agent
         cpus: '0.5'
         memory: 130M
         pids: 32
+  entrypoint:
+    - sh
+    - /run/state/supervise.sh
 services:
+  setup:
+    image: vicinal-recorder:0.2.0
+    pull_policy: never
+    read_only: true
+    init: true
+    cap_drop:
+      - ALL
+    security_opt:
+      - no-new-privileges:true
+    tmpfs:
+      - /tmp:mode=1777,size=16m
+    deploy:
+      resources:
+        limits:
+          cpus: '1.0'
+          memory: 1024M
+          pids: 128
+    command:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - setup
+    user: 0:0
+    cap_add:
+      - CHOWN
+      - DAC_OVERRIDE
+      - FOWNER
+    network_mode: none
+    volumes:
+      - .:/project:ro
+      - ./runs:/runs
+      - state:/volumes/state
+      - broker-secrets:/volumes/broker-secrets
+      - recorder-secrets:/volumes/recorder-secrets
+      - agent-a00-secrets:/volumes/agent-a00-secrets
+      - agent-a01-secrets:/volumes/agent-a01-secrets
+      - agent-a02-secrets:/volumes/agent-a02-secrets
+      - agent-a03-secrets:/volumes/agent-a03-secrets
+      - agent-a04-secrets:/volumes/agent-a04-secrets
+      - agent-a05-secrets:/volumes/agent-a05-secrets
+      - agent-a06-secrets:/volumes/agent-a06-secrets
+      - agent-a07-secrets:/volumes/agent-a07-secrets
+      - agent-a08-secrets:/volumes/agent-a08-secrets
+      - agent-a09-secrets:/volumes/agent-a09-secrets
+      - agent-a10-secrets:/volumes/agent-a10-secrets
+      - agent-a11-secrets:/volumes/agent-a11-secrets
+      - agent-a12-secrets:/volumes/agent-a12-secrets
+      - agent-a13-secrets:/volumes/agent-a13-secrets
+      - agent-a14-secrets:/volumes/agent-a14-secrets
+      - agent-a15-secrets:/volumes/agent-a15-secrets
+      - agent-a16-secrets:/volumes/agent-a16-secrets
+      - agent-a17-secrets:/volumes/agent-a17-secrets
+      - agent-a18-secrets:/volumes/agent-a18-secrets
+      - agent-a19-secrets:/volumes/agent-a19-secrets
+      - agent-a20-secrets:/volumes/agent-a20-secrets
+      - agent-a21-secrets:/volumes/agent-a21-secrets
+      - agent-a22-secrets:/volumes/agent-a22-secrets
+      - agent-a23-secrets:/volumes/agent-a23-secrets
+      - agent-a24-secrets:/volumes/agent-a24-secrets
+      - agent-a25-secrets:/volumes/agent-a25-secrets
+      - agent-a26-secrets:/volumes/agent-a26-secrets
+      - agent-a27-secrets:/volumes/agent-a27-secrets
+      - agent-a28-secrets:/volumes/agent-a28-secrets
+      - agent-a29-secrets:/volumes/agent-a29-secrets
+      - agent-a30-secrets:/volumes/agent-a30-secrets
+      - agent-a00-store:/volumes/agent-a00-store
+      - agent-a01-store:/volumes/agent-a01-store
+      - agent-a02-store:/volumes/agent-a02-store
+      - agent-a03-store:/volumes/agent-a03-store
+      - agent-a04-store:/volumes/agent-a04-store
+      - agent-a05-store:/volumes/agent-a05-store
+      - agent-a06-store:/volumes/agent-a06-store
+      - agent-a07-store:/volumes/agent-a07-store
+      - agent-a08-store:/volumes/agent-a08-store
+      - agent-a09-store:/volumes/agent-a09-store
+      - agent-a10-store:/volumes/agent-a10-store
+      - agent-a11-store:/volumes/agent-a11-store
+      - agent-a12-store:/volumes/agent-a12-store
+      - agent-a13-store:/volumes/agent-a13-store
+      - agent-a14-store:/volumes/agent-a14-store
+      - agent-a15-store:/volumes/agent-a15-store
+      - agent-a16-store:/volumes/agent-a16-store
+      - agent-a17-store:/volumes/agent-a17-store
+      - agent-a18-store:/volumes/agent-a18-store
+      - agent-a19-store:/volumes/agent-a19-store
+      - agent-a20-store:/volumes/agent-a20-store
+      - agent-a21-store:/volumes/agent-a21-store
+      - agent-a22-store:/volumes/agent-a22-store
+      - agent-a23-store:/volumes/agent-a23-store
+      - agent-a24-store:/volumes/agent-a24-store
+      - agent-a25-store:/volumes/agent-a25-store
+      - agent-a26-store:/volumes/agent-a26-store
+      - agent-a27-store:/volumes/agent-a27-store
+      - agent-a28-store:/volumes/agent-a28-store
+      - agent-a29-store:/volumes/agent-a29-store
+      - agent-a30-store:/volumes/agent-a30-store
   broker:
     <<: *process
     image: ${VICINAL_BROKER_IMAGE:-eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c}
@@ -73,15 +173,6 @@ services:
     ulimits:
       nofile: 4096
     restart: on-failure:20
-    configs:
-      - source: mosquitto
-        target: /mosquitto/config/mosquitto.conf
-    secrets:
-      - ca.pem
-      - broker.pem
-      - broker-key.pem
-      - broker-acl
-      - broker-passwords
     tmpfs:
       - /mosquitto/data:size=1m
       - /mosquitto/log:size=1m
@@ -100,6 +191,19 @@ services:
           cpus: '1.0'
           memory: 256M
           pids: 32
+    volumes:
+      - broker-secrets:/run/secrets:ro
+      - state:/run/state:ro
+    entrypoint:
+      - sh
+      - /run/state/supervise.sh
+    command:
+      - mosquitto
+      - -c
+      - /run/secrets/mosquitto.conf
+    depends_on:
+      setup:
+        condition: service_completed_successfully
   recorder:
     <<: *process
     image: vicinal-recorder:0.2.0
@@ -116,16 +220,10 @@ services:
       - ${VICINAL_RUNS:-./runs}
       - --ready
       - /tmp/ready
-    secrets:
-      - ca.pem
-      - scenario.json
-      - recorder.json
     volumes:
-      - type: bind
-        source: ./runs
-        target: /runs
-        bind:
-          create_host_path: false
+      - recorder-secrets:/run/secrets:ro
+      - state:/run/state
+      - ./runs:/runs
     tmpfs:
       - /tmp:mode=1777,size=16m
     environment:
@@ -153,404 +251,311 @@ services:
       context: ../..
       dockerfile: docker/Dockerfile
       target: recorder
+      args:
+        - VICINAL_PYTHON_IMAGE
+    user: 0:0
+    cap_add:
+      - SETUID
+      - SETGID
+      - KILL
+    entrypoint:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - record
   agent-a00:
     <<: *agent
     build:
       context: ../..
       dockerfile: docker/Dockerfile
       target: agent
-    secrets:
-      - source: agent-a00.json
-        target: part.json
-      - ca.pem
+      args:
+        - VICINAL_PYTHON_IMAGE
     volumes:
+      - agent-a00-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a00-store
         target: /var/lib/vicinal
   agent-a01:
     <<: *agent
-    secrets:
-      - source: agent-a01.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a01-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a01-store
         target: /var/lib/vicinal
   agent-a02:
     <<: *agent
-    secrets:
-      - source: agent-a02.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a02-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a02-store
         target: /var/lib/vicinal
   agent-a03:
     <<: *agent
-    secrets:
-      - source: agent-a03.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a03-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a03-store
         target: /var/lib/vicinal
   agent-a04:
     <<: *agent
-    secrets:
-      - source: agent-a04.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a04-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a04-store
         target: /var/lib/vicinal
   agent-a05:
     <<: *agent
-    secrets:
-      - source: agent-a05.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a05-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a05-store
         target: /var/lib/vicinal
   agent-a06:
     <<: *agent
-    secrets:
-      - source: agent-a06.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a06-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a06-store
         target: /var/lib/vicinal
   agent-a07:
     <<: *agent
-    secrets:
-      - source: agent-a07.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a07-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a07-store
         target: /var/lib/vicinal
   agent-a08:
     <<: *agent
-    secrets:
-      - source: agent-a08.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a08-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a08-store
         target: /var/lib/vicinal
   agent-a09:
     <<: *agent
-    secrets:
-      - source: agent-a09.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a09-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a09-store
         target: /var/lib/vicinal
   agent-a10:
     <<: *agent
-    secrets:
-      - source: agent-a10.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a10-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a10-store
         target: /var/lib/vicinal
   agent-a11:
     <<: *agent
-    secrets:
-      - source: agent-a11.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a11-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a11-store
         target: /var/lib/vicinal
   agent-a12:
     <<: *agent
-    secrets:
-      - source: agent-a12.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a12-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a12-store
         target: /var/lib/vicinal
   agent-a13:
     <<: *agent
-    secrets:
-      - source: agent-a13.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a13-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a13-store
         target: /var/lib/vicinal
   agent-a14:
     <<: *agent
-    secrets:
-      - source: agent-a14.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a14-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a14-store
         target: /var/lib/vicinal
   agent-a15:
     <<: *agent
-    secrets:
-      - source: agent-a15.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a15-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a15-store
         target: /var/lib/vicinal
   agent-a16:
     <<: *agent
-    secrets:
-      - source: agent-a16.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a16-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a16-store
         target: /var/lib/vicinal
   agent-a17:
     <<: *agent
-    secrets:
-      - source: agent-a17.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a17-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a17-store
         target: /var/lib/vicinal
   agent-a18:
     <<: *agent
-    secrets:
-      - source: agent-a18.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a18-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a18-store
         target: /var/lib/vicinal
   agent-a19:
     <<: *agent
-    secrets:
-      - source: agent-a19.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a19-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a19-store
         target: /var/lib/vicinal
   agent-a20:
     <<: *agent
-    secrets:
-      - source: agent-a20.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a20-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a20-store
         target: /var/lib/vicinal
   agent-a21:
     <<: *agent
-    secrets:
-      - source: agent-a21.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a21-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a21-store
         target: /var/lib/vicinal
   agent-a22:
     <<: *agent
-    secrets:
-      - source: agent-a22.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a22-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a22-store
         target: /var/lib/vicinal
   agent-a23:
     <<: *agent
-    secrets:
-      - source: agent-a23.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a23-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a23-store
         target: /var/lib/vicinal
   agent-a24:
     <<: *agent
-    secrets:
-      - source: agent-a24.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a24-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a24-store
         target: /var/lib/vicinal
   agent-a25:
     <<: *agent
-    secrets:
-      - source: agent-a25.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a25-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a25-store
         target: /var/lib/vicinal
   agent-a26:
     <<: *agent
-    secrets:
-      - source: agent-a26.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a26-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a26-store
         target: /var/lib/vicinal
   agent-a27:
     <<: *agent
-    secrets:
-      - source: agent-a27.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a27-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a27-store
         target: /var/lib/vicinal
   agent-a28:
     <<: *agent
-    secrets:
-      - source: agent-a28.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a28-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a28-store
         target: /var/lib/vicinal
   agent-a29:
     <<: *agent
-    secrets:
-      - source: agent-a29.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a29-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a29-store
         target: /var/lib/vicinal
   agent-a30:
     <<: *agent
-    secrets:
-      - source: agent-a30.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a30-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a30-store
         target: /var/lib/vicinal
 networks:
   agents:
     internal: true
-configs:
-  mosquitto:
-    file: ./mosquitto.conf
-secrets:
-  ca.pem:
-    file: ./secrets/ca.pem
-  broker.pem:
-    file: ./secrets/broker.pem
-  broker-key.pem:
-    file: ./secrets/broker-key.pem
-  broker-acl:
-    file: ./secrets/broker-acl
-  broker-passwords:
-    file: ./secrets/broker-passwords
-  scenario.json:
-    file: ./secrets/scenario.json
-  recorder.json:
-    file: ./secrets/recorder.json
-  agent-a00.json:
-    file: ./secrets/agent-a00.json
-  agent-a01.json:
-    file: ./secrets/agent-a01.json
-  agent-a02.json:
-    file: ./secrets/agent-a02.json
-  agent-a03.json:
-    file: ./secrets/agent-a03.json
-  agent-a04.json:
-    file: ./secrets/agent-a04.json
-  agent-a05.json:
-    file: ./secrets/agent-a05.json
-  agent-a06.json:
-    file: ./secrets/agent-a06.json
-  agent-a07.json:
-    file: ./secrets/agent-a07.json
-  agent-a08.json:
-    file: ./secrets/agent-a08.json
-  agent-a09.json:
-    file: ./secrets/agent-a09.json
-  agent-a10.json:
-    file: ./secrets/agent-a10.json
-  agent-a11.json:
-    file: ./secrets/agent-a11.json
-  agent-a12.json:
-    file: ./secrets/agent-a12.json
-  agent-a13.json:
-    file: ./secrets/agent-a13.json
-  agent-a14.json:
-    file: ./secrets/agent-a14.json
-  agent-a15.json:
-    file: ./secrets/agent-a15.json
-  agent-a16.json:
-    file: ./secrets/agent-a16.json
-  agent-a17.json:
-    file: ./secrets/agent-a17.json
-  agent-a18.json:
-    file: ./secrets/agent-a18.json
-  agent-a19.json:
-    file: ./secrets/agent-a19.json
-  agent-a20.json:
-    file: ./secrets/agent-a20.json
-  agent-a21.json:
-    file: ./secrets/agent-a21.json
-  agent-a22.json:
-    file: ./secrets/agent-a22.json
-  agent-a23.json:
-    file: ./secrets/agent-a23.json
-  agent-a24.json:
-    file: ./secrets/agent-a24.json
-  agent-a25.json:
-    file: ./secrets/agent-a25.json
-  agent-a26.json:
-    file: ./secrets/agent-a26.json
-  agent-a27.json:
-    file: ./secrets/agent-a27.json
-  agent-a28.json:
-    file: ./secrets/agent-a28.json
-  agent-a29.json:
-    file: ./secrets/agent-a29.json
-  agent-a30.json:
-    file: ./secrets/agent-a30.json
 volumes:
+  state: {}
+  broker-secrets: {}
+  recorder-secrets: {}
+  agent-a00-secrets: {}
+  agent-a01-secrets: {}
+  agent-a02-secrets: {}
+  agent-a03-secrets: {}
+  agent-a04-secrets: {}
+  agent-a05-secrets: {}
+  agent-a06-secrets: {}
+  agent-a07-secrets: {}
+  agent-a08-secrets: {}
+  agent-a09-secrets: {}
+  agent-a10-secrets: {}
+  agent-a11-secrets: {}
+  agent-a12-secrets: {}
+  agent-a13-secrets: {}
+  agent-a14-secrets: {}
+  agent-a15-secrets: {}
+  agent-a16-secrets: {}
+  agent-a17-secrets: {}
+  agent-a18-secrets: {}
+  agent-a19-secrets: {}
+  agent-a20-secrets: {}
+  agent-a21-secrets: {}
+  agent-a22-secrets: {}
+  agent-a23-secrets: {}
+  agent-a24-secrets: {}
+  agent-a25-secrets: {}
+  agent-a26-secrets: {}
+  agent-a27-secrets: {}
+  agent-a28-secrets: {}
+  agent-a29-secrets: {}
+  agent-a30-secrets: {}
   agent-a00-store: {}
   agent-a01-store: {}
   agent-a02-store: {}

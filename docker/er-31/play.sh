@@ -27,12 +27,17 @@ docker image inspect $images > /dev/null 2>&1 || progress=auto
 end() {
     code=$?
     trap '' INT TERM HUP
+    [ -z "$events" ] || kill "$events" 2> /dev/null
     progress=quiet  # keep the last message visible
     # Retry once, because a second Ctrl-C still interrupts docker.
     compose down --volumes >&2 || compose down --volumes >&2
     wait
+    [ ! -e "$scratch/out-of-memory" ] || [ $code = 0 ] || code=1
+    rm -r "$scratch"
     exit $code
 }
+scratch=$(mktemp -d) || exit 1
+events=
 trap end EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
@@ -42,13 +47,39 @@ trap 'exit 129' HUP
 VICINAL_RUNS=$PWD/runs
 export VICINAL_RUNS
 
+# End the run when a container exceeds its memory limit, because a restart would reach the same limit.
+report_memory() {
+    read -r container service || return
+    if [ "$service" = page ]; then
+        say "the page ran out of memory; the run continues"
+        report_memory
+        return
+    fi
+    : > "$scratch/out-of-memory"
+    bytes=$(docker inspect --format '{{.HostConfig.Memory}}' "$container" 2> /dev/null)
+    case $service in broker) kind=broker= ;; recorder | setup) kind=recorder= ;; *) kind= ;; esac
+    say "$service ran out of memory${bytes:+ at its limit of $((bytes / 1048576)) MiB};" \
+        "raise the limit with \`vicinal compose --memory ${kind}SIZE\`"
+    compose kill --signal TERM recorder > /dev/null 2>&1
+}
+project=$(docker compose config | sed -n 's/^name: //p' | tr -d '"')
+mkfifo "$scratch/events"
+docker events --filter event=oom --filter "label=com.docker.compose.project=$project" \
+    --format '{{.Actor.ID}} {{index .Actor.Attributes "com.docker.compose.service"}}' > "$scratch/events" &
+events=$!
+report_memory < "$scratch/events" &
+
 say "starting the broker and the recorder"
 compose down --volumes >&2  # containers left by an earlier run have outdated secrets
 if compose up --detach --wait recorder; then begun=yes; else begun=; fi
 recorder=$(docker compose ps --all --quiet recorder)
 if [ -z "$begun" ]; then
-    code=$(docker inspect --format '{{.State.ExitCode}}' "$recorder" 2> /dev/null)
-    case $code in '' | 0) who=broker code=1 ;; *) who=recorder ;; esac
+    who=broker code=1
+    for service in recorder setup; do
+        container=$(docker compose ps --all --quiet $service 2> /dev/null)
+        status=$(docker inspect --format '{{.State.ExitCode}}' "$container" 2> /dev/null)
+        [ "${status:-0}" = 0 ] || who=$service code=$status
+    done
     words=$(docker compose logs --no-log-prefix --tail 10 $who 2> /dev/null)
     [ -z "$words" ] || say "the $who has not started. End of its log:
 $words"
@@ -61,7 +92,9 @@ $words"
 fi
 say "starting the agents"
 docker logs --follow "$recorder" &
-if ! compose up --detach; then
+others=$(docker compose config --services | grep -vxE 'setup|broker|recorder')
+# shellcheck disable=SC2086  # a list of words
+if ! compose up --detach --no-deps $others; then
     # If the recorder has exited, continue so that its error and exit code are reported.
     [ "$(docker inspect --format '{{.State.Running}}' "$recorder")" = false ] || exit 1
 fi

@@ -1,11 +1,11 @@
 # Written by `vicinal compose` from the scenario hosts-1000. Edit the scenario, not this file.
-# This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
-# 
-#     sh play.sh
+# This file contains no secrets. The service `setup` generates them for each run. Start the project with:
+#
+#     docker compose up
 
 name: vicinal-hosts-1000
 x-process: &process
-  user: ${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}
+  user: 10001:10001
   read_only: true
   init: true
   cap_drop:
@@ -25,7 +25,7 @@ x-agent: &agent
   <<: *process
   image: vicinal-agent:0.2.0
   pull_policy: never
-  attach: false
+  attach: true
   ulimits:
     nofile: 4096
   command:
@@ -62,22 +62,53 @@ x-agent: &agent
         cpus: '1.0'
         memory: 1128M
         pids: 32
+  entrypoint:
+    - sh
+    - /run/state/supervise.sh
 services:
+  setup:
+    image: vicinal-recorder:0.2.0
+    pull_policy: never
+    read_only: true
+    init: true
+    cap_drop:
+      - ALL
+    security_opt:
+      - no-new-privileges:true
+    tmpfs:
+      - /tmp:mode=1777,size=16m
+    deploy:
+      resources:
+        limits:
+          cpus: '1.0'
+          memory: 1024M
+          pids: 128
+    command:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - setup
+    user: 0:0
+    cap_add:
+      - CHOWN
+      - DAC_OVERRIDE
+      - FOWNER
+    network_mode: none
+    volumes:
+      - .:/project:ro
+      - ./runs:/runs
+      - state:/volumes/state
+      - broker-secrets:/volumes/broker-secrets
+      - recorder-secrets:/volumes/recorder-secrets
+      - host-0-secrets:/volumes/host-0-secrets
+      - host-1-secrets:/volumes/host-1-secrets
   broker:
     <<: *process
     image: ${VICINAL_BROKER_IMAGE:-eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c}
     attach: false
     ulimits:
       nofile: 4096
-    configs:
-      - source: mosquitto
-        target: /mosquitto/config/mosquitto.conf
-    secrets:
-      - ca.pem
-      - broker.pem
-      - broker-key.pem
-      - broker-acl
-      - broker-passwords
     tmpfs:
       - /mosquitto/data:size=1m
       - /mosquitto/log:size=1m
@@ -96,6 +127,19 @@ services:
           cpus: '1.0'
           memory: 256M
           pids: 32
+    volumes:
+      - broker-secrets:/run/secrets:ro
+      - state:/run/state:ro
+    entrypoint:
+      - sh
+      - /run/state/supervise.sh
+    command:
+      - mosquitto
+      - -c
+      - /run/secrets/mosquitto.conf
+    depends_on:
+      setup:
+        condition: service_completed_successfully
   recorder:
     <<: *process
     image: vicinal-recorder:0.2.0
@@ -112,16 +156,10 @@ services:
       - ${VICINAL_RUNS:-./runs}
       - --ready
       - /tmp/ready
-    secrets:
-      - ca.pem
-      - scenario.json
-      - recorder.json
     volumes:
-      - type: bind
-        source: ./runs
-        target: /runs
-        bind:
-          create_host_path: false
+      - recorder-secrets:/run/secrets:ro
+      - state:/run/state
+      - ./runs:/runs
     tmpfs:
       - /tmp:mode=1777,size=16m
     environment:
@@ -149,44 +187,41 @@ services:
       context: ../..
       dockerfile: docker/Dockerfile
       target: recorder
+      args:
+        - VICINAL_PYTHON_IMAGE
+    user: 0:0
+    cap_add:
+      - SETUID
+      - SETGID
+      - KILL
+    entrypoint:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - record
   host-0:
     <<: *agent
     build:
       context: ../..
       dockerfile: docker/Dockerfile
       target: agent
-    secrets:
-      - source: host-0.json
-        target: part.json
-      - ca.pem
+      args:
+        - VICINAL_PYTHON_IMAGE
+    volumes:
+      - host-0-secrets:/run/secrets:ro
+      - state:/run/state:ro
   host-1:
     <<: *agent
-    secrets:
-      - source: host-1.json
-        target: part.json
-      - ca.pem
+    volumes:
+      - host-1-secrets:/run/secrets:ro
+      - state:/run/state:ro
 networks:
   agents:
     internal: true
-configs:
-  mosquitto:
-    file: ./mosquitto.conf
-secrets:
-  ca.pem:
-    file: ./secrets/ca.pem
-  broker.pem:
-    file: ./secrets/broker.pem
-  broker-key.pem:
-    file: ./secrets/broker-key.pem
-  broker-acl:
-    file: ./secrets/broker-acl
-  broker-passwords:
-    file: ./secrets/broker-passwords
-  scenario.json:
-    file: ./secrets/scenario.json
-  recorder.json:
-    file: ./secrets/recorder.json
-  host-0.json:
-    file: ./secrets/host-0.json
-  host-1.json:
-    file: ./secrets/host-1.json
+volumes:
+  state: {}
+  broker-secrets: {}
+  recorder-secrets: {}
+  host-0-secrets: {}
+  host-1-secrets: {}

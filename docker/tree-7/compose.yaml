@@ -1,11 +1,11 @@
 # Written by `vicinal compose` from the scenario tree-7. Edit the scenario, not this file.
-# This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
-# 
-#     sh play.sh
+# This file contains no secrets. The service `setup` generates them for each run. Start the project with:
+#
+#     docker compose up
 
 name: vicinal-tree-7
 x-process: &process
-  user: ${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}
+  user: 10001:10001
   read_only: true
   init: true
   cap_drop:
@@ -25,7 +25,7 @@ x-agent: &agent
   <<: *process
   image: vicinal-agent:0.2.0
   pull_policy: never
-  attach: false
+  attach: true
   ulimits:
     nofile: 4096
   command:
@@ -65,7 +65,59 @@ x-agent: &agent
         cpus: '0.5'
         memory: 130M
         pids: 32
+  entrypoint:
+    - sh
+    - /run/state/supervise.sh
 services:
+  setup:
+    image: vicinal-recorder:0.2.0
+    pull_policy: never
+    read_only: true
+    init: true
+    cap_drop:
+      - ALL
+    security_opt:
+      - no-new-privileges:true
+    tmpfs:
+      - /tmp:mode=1777,size=16m
+    deploy:
+      resources:
+        limits:
+          cpus: '1.0'
+          memory: 1024M
+          pids: 128
+    command:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - setup
+    user: 0:0
+    cap_add:
+      - CHOWN
+      - DAC_OVERRIDE
+      - FOWNER
+    network_mode: none
+    volumes:
+      - .:/project:ro
+      - ./runs:/runs
+      - state:/volumes/state
+      - broker-secrets:/volumes/broker-secrets
+      - recorder-secrets:/volumes/recorder-secrets
+      - agent-a00-secrets:/volumes/agent-a00-secrets
+      - agent-a01-secrets:/volumes/agent-a01-secrets
+      - agent-a02-secrets:/volumes/agent-a02-secrets
+      - agent-a03-secrets:/volumes/agent-a03-secrets
+      - agent-a04-secrets:/volumes/agent-a04-secrets
+      - agent-a05-secrets:/volumes/agent-a05-secrets
+      - agent-a06-secrets:/volumes/agent-a06-secrets
+      - agent-a00-store:/volumes/agent-a00-store
+      - agent-a01-store:/volumes/agent-a01-store
+      - agent-a02-store:/volumes/agent-a02-store
+      - agent-a03-store:/volumes/agent-a03-store
+      - agent-a04-store:/volumes/agent-a04-store
+      - agent-a05-store:/volumes/agent-a05-store
+      - agent-a06-store:/volumes/agent-a06-store
   broker:
     <<: *process
     image: ${VICINAL_BROKER_IMAGE:-eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c}
@@ -73,15 +125,6 @@ services:
     ulimits:
       nofile: 4096
     restart: on-failure:20
-    configs:
-      - source: mosquitto
-        target: /mosquitto/config/mosquitto.conf
-    secrets:
-      - ca.pem
-      - broker.pem
-      - broker-key.pem
-      - broker-acl
-      - broker-passwords
     tmpfs:
       - /mosquitto/data:size=1m
       - /mosquitto/log:size=1m
@@ -100,6 +143,19 @@ services:
           cpus: '1.0'
           memory: 256M
           pids: 32
+    volumes:
+      - broker-secrets:/run/secrets:ro
+      - state:/run/state:ro
+    entrypoint:
+      - sh
+      - /run/state/supervise.sh
+    command:
+      - mosquitto
+      - -c
+      - /run/secrets/mosquitto.conf
+    depends_on:
+      setup:
+        condition: service_completed_successfully
   recorder:
     <<: *process
     image: vicinal-recorder:0.2.0
@@ -116,16 +172,10 @@ services:
       - ${VICINAL_RUNS:-./runs}
       - --ready
       - /tmp/ready
-    secrets:
-      - ca.pem
-      - scenario.json
-      - recorder.json
     volumes:
-      - type: bind
-        source: ./runs
-        target: /runs
-        bind:
-          create_host_path: false
+      - recorder-secrets:/run/secrets:ro
+      - state:/run/state
+      - ./runs:/runs
     tmpfs:
       - /tmp:mode=1777,size=16m
     environment:
@@ -153,116 +203,95 @@ services:
       context: ../..
       dockerfile: docker/Dockerfile
       target: recorder
+      args:
+        - VICINAL_PYTHON_IMAGE
+    user: 0:0
+    cap_add:
+      - SETUID
+      - SETGID
+      - KILL
+    entrypoint:
+      - python
+      - -P
+      - -m
+      - vicinal.runner.commands.compose._entrypoints
+      - record
   agent-a00:
     <<: *agent
     build:
       context: ../..
       dockerfile: docker/Dockerfile
       target: agent
-    secrets:
-      - source: agent-a00.json
-        target: part.json
-      - ca.pem
+      args:
+        - VICINAL_PYTHON_IMAGE
     volumes:
+      - agent-a00-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a00-store
         target: /var/lib/vicinal
   agent-a01:
     <<: *agent
-    secrets:
-      - source: agent-a01.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a01-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a01-store
         target: /var/lib/vicinal
   agent-a02:
     <<: *agent
-    secrets:
-      - source: agent-a02.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a02-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a02-store
         target: /var/lib/vicinal
   agent-a03:
     <<: *agent
-    secrets:
-      - source: agent-a03.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a03-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a03-store
         target: /var/lib/vicinal
   agent-a04:
     <<: *agent
-    secrets:
-      - source: agent-a04.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a04-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a04-store
         target: /var/lib/vicinal
   agent-a05:
     <<: *agent
-    secrets:
-      - source: agent-a05.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a05-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a05-store
         target: /var/lib/vicinal
   agent-a06:
     <<: *agent
-    secrets:
-      - source: agent-a06.json
-        target: part.json
-      - ca.pem
     volumes:
+      - agent-a06-secrets:/run/secrets:ro
+      - state:/run/state:ro
       - type: volume
         source: agent-a06-store
         target: /var/lib/vicinal
 networks:
   agents:
     internal: true
-configs:
-  mosquitto:
-    file: ./mosquitto.conf
-secrets:
-  ca.pem:
-    file: ./secrets/ca.pem
-  broker.pem:
-    file: ./secrets/broker.pem
-  broker-key.pem:
-    file: ./secrets/broker-key.pem
-  broker-acl:
-    file: ./secrets/broker-acl
-  broker-passwords:
-    file: ./secrets/broker-passwords
-  scenario.json:
-    file: ./secrets/scenario.json
-  recorder.json:
-    file: ./secrets/recorder.json
-  agent-a00.json:
-    file: ./secrets/agent-a00.json
-  agent-a01.json:
-    file: ./secrets/agent-a01.json
-  agent-a02.json:
-    file: ./secrets/agent-a02.json
-  agent-a03.json:
-    file: ./secrets/agent-a03.json
-  agent-a04.json:
-    file: ./secrets/agent-a04.json
-  agent-a05.json:
-    file: ./secrets/agent-a05.json
-  agent-a06.json:
-    file: ./secrets/agent-a06.json
 volumes:
+  state: {}
+  broker-secrets: {}
+  recorder-secrets: {}
+  agent-a00-secrets: {}
+  agent-a01-secrets: {}
+  agent-a02-secrets: {}
+  agent-a03-secrets: {}
+  agent-a04-secrets: {}
+  agent-a05-secrets: {}
+  agent-a06-secrets: {}
   agent-a00-store: {}
   agent-a01-store: {}
   agent-a02-store: {}

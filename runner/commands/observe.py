@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import tls, topics
 from vicinal.broker.transport import Address, BrokerError
+from vicinal.node._build import describe_mismatch
 from vicinal.node.driver.telemetry import AGAIN
 from vicinal.node.process.connection import Connection
 from vicinal.runner import api
@@ -83,6 +84,8 @@ class Access:
             raise UserError(
                 f"access file {path}: {error!r}; expected the recorder.json that `vicinal compose` writes"
             ) from None
+        if mismatch := describe_mismatch(data.get("build")):
+            raise UserError(f"access file {path}: {mismatch}")
         return access
 
 

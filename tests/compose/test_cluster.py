@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import uuid
@@ -70,10 +71,10 @@ def allow(lab, role):
 def play(tmp_path):
     played = []
 
-    def started(change=lambda made: None, overrides=(), **wishes):
+    def started(change=lambda made: None, overrides=(), scenario=TREE, **wishes):
         image = os.environ["VICINAL_NATS_IMAGE" if wishes.get("nats") else "VICINAL_BROKER_IMAGE"]
         wished = DeployOptions(tmp_path / "a tree", broker_image=image, **wishes)
-        made = write(load_scenario(TREE, ["record.plot=false", *overrides]), wished, pytest.fail)
+        made = write(load_scenario(scenario, ["record.plot=false", *overrides]), wished, pytest.fail)
         change(made)
         played.append(Played(made))
         return played[-1]
@@ -197,3 +198,18 @@ def test_a_quota_that_is_too_small_is_named(play, lab):
     kubectl(lab, "create", "quota", "few", "--hard=pods=4")
     assert "exceeded quota: few" in refusal(play(namespace=lab))
     assert left(lab) == []
+
+
+@pytest.mark.parametrize(("option", "pod"), [("20M", "agents-0"), ("recorder=20M", "recorder")])
+def test_a_pod_that_runs_out_of_memory_ends_the_run(play, lab, option, pod):
+    allow(lab, "edit")
+    played = play(namespace=lab, hosts=1, memory=[option])
+    assert played.process.wait(WAIT) == 1, played.said
+    assert re.search(rf"pod {pod}-\w+ ran out of memory at its limit of 20Mi", played.said), played.said
+
+
+def test_convex_agents_solve_their_local_problems_in_pods(play):
+    played = play(scenario="convex-street-3", overrides=["mechanism.prices=admm"])
+    assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
+    (run_dir,) = (played.out / "runs").iterdir()
+    assert cli.main(["check", str(run_dir)]) == 0

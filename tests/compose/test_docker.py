@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -109,9 +110,10 @@ def play(engine, tmp_path):
     """Yield a function that starts the tree-7 demo after applying ``change`` to the project."""
     played = []
 
-    def started(change=lambda project: None, overrides=()):
+    def started(change=lambda project: None, overrides=(), **options):
         project = write(
-            load_scenario(TREE, ["record.plot=false", *overrides]), ComposeOptions(tmp_path / "tree")
+            load_scenario(TREE, ["record.plot=false", *overrides]),
+            ComposeOptions(tmp_path / "tree", **options),
         )
         change(project)
         if mounts := os.environ.get(MOUNTS):
@@ -212,3 +214,57 @@ def test_ctrl_c_leaves_nothing_behind(play):
     os.killpg(played.process.pid, signal.SIGINT)
     assert played.process.wait(WAIT) == 130
     assert played.left() == ["", "", ""]
+
+
+@pytest.mark.parametrize(("option", "service"), [("16M", "agent-a0"), ("recorder=16M", "recorder")])
+def test_a_container_that_runs_out_of_memory_ends_the_run(play, option, service):
+    def forbid_swap(project):
+        services = ["recorder", *(seat.service for seat in project.plan.seats)]
+        override(project, **{name: {"memswap_limit": "16M"} for name in services if name.startswith(service)})
+
+    played = play(forbid_swap, memory=[option])
+    assert played.process.wait(WAIT) == 1, played.said
+    assert re.search(rf"{service}\d? ran out of memory at its limit of 16 MiB", played.said), played.said
+    assert "no progress" not in played.said
+    assert played.left() == ["", "", ""]
+
+
+def test_an_agent_of_another_build_ends_the_run(play):
+    def change_build(project):
+        part = project.out / "secrets" / "agent-a03.json"
+        part.chmod(0o600)
+        part.write_text(json.dumps({**json.loads(part.read_text()), "build": "other"}))
+
+    played = play(change_build)
+    assert played.process.wait(WAIT) == 1
+    assert "but build other wrote the configuration" in played.said
+    assert "no progress" not in played.said
+
+
+def test_a_fresh_copy_of_the_demo_runs_twice_with_docker_alone(engine, tmp_path):
+    demo = shutil.copytree(
+        TREE.parent, tmp_path / "demo", ignore=shutil.ignore_patterns(".env", "runs", "secrets")
+    )
+    owner = os.getuid() or 1234
+    os.chown(demo, owner, -1)
+    before = set(demo.iterdir())
+    compose = [
+        "compose",
+        "--project-directory",
+        demo,
+        "--project-name",
+        f"vicinal-test-{uuid.uuid4().hex[:8]}",
+    ]
+    try:
+        for _ in range(2):
+            assert "tree-7: outcome" in docker(*compose, "up")
+    finally:
+        docker(*compose, "down", "--volumes")
+    assert set(demo.iterdir()) - before == {demo / "runs"}
+    expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
+    results = list(demo.glob("runs/*/result.json"))
+    assert [file.stat().st_uid for file in results] == [owner, owner]
+    for file in results:
+        found = json.loads(file.read_text())
+        assert found["allocation"] == json.loads(json.dumps(expected["allocation"]))
+        assert found["restarts"] == 0

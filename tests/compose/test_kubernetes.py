@@ -136,3 +136,22 @@ def test_the_recorder_waits_for_its_broker_as_long_as_its_patience(tmp_path, cap
         options = ["--access", str(tmp_path / "access"), "--runs", str(tmp_path), "--patience", "0.2"]
         assert cli.main(["record", str(secrets / "scenario.json"), *options]) == 2
     assert "not reached within 0.2 s" in capsys.readouterr().err
+
+
+def test_memory_limits_can_be_set(tmp_path):
+    _, _, objects = written(tmp_path, memory=["1.5G", "recorder=3GiB", "broker=300m"])
+    pods = {
+        name: one["spec"]["template"]["spec"]
+        for (kind, name), one in objects.items()
+        if kind in ("Job", "Deployment")
+    }
+    found = {name: pod["containers"][0]["resources"]["limits"]["memory"] for name, pod in pods.items()}
+    assert found == {"agents": "1536Mi", "recorder": "3072Mi", "broker": "300Mi"}
+
+
+def test_every_file_that_mosquitto_opens_is_mounted_without_a_symbolic_link(tmp_path):
+    made, _, objects = written(tmp_path)
+    (broker,) = objects["Deployment", "broker"]["spec"]["template"]["spec"]["containers"]
+    opened = {word for word in (made.out / "mosquitto.conf").read_text().split() if word.startswith("/run/")}
+    assert len(opened) == 4
+    assert opened <= {mount["mountPath"] for mount in broker["volumeMounts"] if "subPath" in mount}

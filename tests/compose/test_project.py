@@ -309,12 +309,10 @@ def test_agents_that_are_started_again_find_their_store(compose):
         assert f"{volume['target']}/lives" in document["services"][seat.service]["command"]
 
 
-@pytest.mark.parametrize("demo", [path.parent.name for path in sorted(DEMOS.glob("*/scenario.toml"))])
-def test_the_demos_are_what_the_command_writes(compose, demo):
-    hosts = 2 if demo == "hosts-1000" else None
-    project = compose(scenario=DEMOS / demo / "scenario.toml", checkout="../..", hosts=hosts)
-    for name in ("compose.yaml", "mosquitto.conf", "play.sh", ".gitignore"):
-        assert (DEMOS / demo / name).read_text() == (project.out / name).read_text(), f"make demos ({name})"
+def test_memory_limits_can_be_set(compose):
+    services = document_of(compose(hosts=1, memory=["2G", "broker=64M"]))["services"]
+    found = {name: one["deploy"]["resources"]["limits"]["memory"] for name, one in services.items()}
+    assert found == {"host-0": "2048M", "broker": "64M", "recorder": "1024M"}
 
 
 def test_there_are_three_demos():
@@ -355,6 +353,11 @@ def test_more_containers_than_a_network_holds(compose, refused, monkeypatch):
     assert compose(out="full").plan.containers == 9
     said = refused("--page")
     assert "10 containers, 7 of them for agents: a Docker network holds 9; use --hosts H" in said
+
+
+@pytest.mark.parametrize("size", ["512", "0G", "1,5G", "page=1G", ""])
+def test_an_invalid_memory_limit(refused, size):
+    assert f"--memory {size}: expected" in refused("--memory", size)
 
 
 def test_certificates_of_no_length(refused):

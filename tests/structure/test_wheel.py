@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from vicinal.node._build import build_id
+
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("mechanisms", "node", "broker", "topologies", "runner", "vicinal/interface", "vicinal/_compat")
 
@@ -44,6 +46,8 @@ import vicinal
 assert vicinal.__file__.startswith({str(tmp_path)!r}), vicinal.__file__
 result = vicinal.run("star-9", virtual=True, out="run")
 assert result.kept_promise
+from vicinal.node._build import build_id
+assert build_id() == {build_id()!r}
 import runner
 assert runner.run is vicinal.run
 print(vicinal.runner.api.__file__)

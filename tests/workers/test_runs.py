@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import socket
+import threading
 from importlib.metadata import version
 from pathlib import Path
 
@@ -56,6 +57,13 @@ def test_a_server_on_each_machine_carries_the_same_run(url, expected, capsys, tm
     assert found["mode"] == "workers"
     assert "warning" not in printed.err
     assert json.loads((Path(found["run_dir"]) / "result.json").read_text())["kept_promise"]
+
+
+def test_workers_on_one_machine_share_a_single_server(url, expected, capsys, monkeypatch):
+    monkeypatch.setattr(placing, "machine", lambda worker: "127.0.0.1")
+    assert main(["run", *SCENARIO, "--workers", url, "--listen", "workers", "--hosts", "1", "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert {key: found[key] for key in SAME} == {key: expected[key] for key in SAME}
 
 
 async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, expected, gate):
@@ -120,6 +128,16 @@ def test_no_scheduler_at_the_address(capsys, monkeypatch):
         line = refused(capsys, "--workers", f"dask://127.0.0.1:{free.getsockname()[1]}")
     assert "no Dask scheduler answers there" in line
     assert "`dask scheduler`" in line
+
+
+def test_a_worker_with_another_build_is_named(url, capsys, monkeypatch):
+    def build_id():
+        return "ours" if threading.current_thread().name == here else "theirs"
+
+    here = threading.current_thread().name  # the workers run in another thread
+    monkeypatch.setattr("vicinal.runner.commands.workers.scheduler.build_id", build_id)
+    line = refused(capsys, "--workers", url)
+    assert f"has build theirs of vicinal {version('vicinal')}; expected build ours" in line
 
 
 def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):

@@ -47,6 +47,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--page", action="store_true", help="add a web page that shows the run, on localhost only"
     )
+    parser.add_argument(
+        "--self-contained",
+        action="store_true",
+        help="generate the secrets in a container at every start, so that a copy of DIR runs with "
+        "`docker compose up`; the scenario must be in DIR",
+    )
 
 
 def add_common(parser: argparse.ArgumentParser, carriers: str) -> None:
@@ -76,6 +82,14 @@ def add_common(parser: argparse.ArgumentParser, carriers: str) -> None:
         metavar="D",
         help="the certificates are valid for D days (default: 365)",
     )
+    parser.add_argument(
+        "--memory",
+        action="append",
+        default=[],
+        metavar="SIZE",
+        help=f"memory limit of the agents' {carriers}, such as 512M or 2G; recorder=SIZE and broker=SIZE "
+        "set the other limits (may be repeated)",
+    )
 
 
 def warn(text: str) -> None:
@@ -84,30 +98,33 @@ def warn(text: str) -> None:
 
 def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     """Write the Docker Compose project and print how to start it."""
-    from vicinal.runner.commands.compose.project import ComposeOptions, write
+    from vicinal.runner.commands.compose.project import ComposeOptions, _write_self_contained, write
     from vicinal.topologies import draw
 
-    project = write(
-        loaded,
-        ComposeOptions(
-            arguments.out,
-            arguments.hosts,
-            arguments.build,
-            arguments.images,
-            arguments.guest,
-            arguments.days,
-            arguments.page,
-            arguments.broker_image,
-        ),
-        warn,
+    options = ComposeOptions(
+        arguments.out,
+        arguments.hosts,
+        arguments.build,
+        arguments.images,
+        arguments.guest,
+        arguments.days,
+        arguments.page,
+        arguments.broker_image,
+        getattr(arguments, "memory", ()),
     )
-    carried = f"{len(loaded.agents)} agents in {len(project.plan.seats)} containers"
+    if getattr(arguments, "self_contained", False):
+        plan, run = _write_self_contained(loaded, options, arguments.overrides, arguments.seed, warn), ""
+        start = f"cd {shlex.quote(str(options.out))} && docker compose up"
+    else:
+        project = write(loaded, options, warn)
+        plan, run = project.plan, f"; run {project.run}"
+        start = f"sh {shlex.quote(str(project.out / 'play.sh'))}"
+    carried = f"{len(loaded.agents)} agents in {len(plan.seats)} containers"
     others = ", a broker, a recorder and a page" if arguments.page else ", a broker and a recorder"
     width = shutil.get_terminal_size((100, 24)).columns
     sys.stdout.write(
         f"{draw(loaded.graph, loaded.directed, width=width)}\n\n"
-        f"{project.out}: {carried}{others}; run {project.run}\n"
-        f"    sh {shlex.quote(str(project.out / 'play.sh'))}\n"
+        f"{options.out}: {carried}{others}{run}\n    {start}\n"
     )
     if arguments.page:
         sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run live\n")

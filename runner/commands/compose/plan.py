@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.broker import access
 from vicinal.broker.transport import Address
+from vicinal.node._build import build_id
 from vicinal.node.protocol.imports import PROTOCOL
+from vicinal.runner.commands.compose._memory import MemoryLimits, base_memory, memory_limits
 from vicinal.runner.commands.compose.faults import PROXY_PORT, harm_of, reach_of
 from vicinal.runner.launch.parties import parties_of
 from vicinal.runner.launch.processes import distribute
@@ -82,6 +84,12 @@ class DeploymentPlan:
     harm: FaultTargets | None = None
     unordered: bool = False
     nats: bool = False
+    _memory: MemoryLimits | None = None
+
+    @property
+    def _limits(self) -> MemoryLimits:
+        """The containers' memory limits. A plan that was constructed without a scenario has generic ones."""
+        return self._memory or MemoryLimits(base_memory(max(len(seat.agents) for seat in self.seats)))
 
     @property
     def containers(self) -> int:
@@ -92,12 +100,19 @@ class DeploymentPlan:
 
 
 def plan_of(
-    loaded: LoadedScenario, hosts: int | None, guest: Guest | None, *, page: bool = False
+    loaded: LoadedScenario,
+    hosts: int | None,
+    guest: Guest | None,
+    *,
+    page: bool = False,
+    memory: Sequence[str] = (),
 ) -> DeploymentPlan:
     """Plan a deployment with ``hosts`` processes, or one process per agent if ``hosts`` is None.
 
+    ``memory`` holds the values of the option ``--memory``.
+
     Raises:
-        UserError: if the scenario's faults cannot be injected in containers.
+        UserError: if a memory limit is invalid, or the scenario's faults cannot be injected in containers.
     """
     if hosts is None:
         seats = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
@@ -115,6 +130,7 @@ def plan_of(
         guest=guest,
         page=page,
         harm=harm_of(loaded, [seat.agents for seat in seats]),
+        _memory=memory_limits(loaded, [seat.agents for seat in seats], memory),
     )
 
 
@@ -153,12 +169,13 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
     # error handler restores their bytes.
     files = {name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.contents.items()}
     for k, seat in enumerate(plan.seats):
-        start = _start(loaded, seat, parts, grants, agents_place)
+        start = _start(loaded, seat, parts, grants, agents_place) | {"build": build_id()}
         party = {"party": parties[k].start} if parties is not None else {}
         files[f"{seat.service}.json"] = _json({**start, **party, **({"watched": True} if plan.nats else {})})
     files["recorder.json"] = _json(
         {
             "run": run,
+            "build": build_id(),
             "client": client,
             "broker": place,
             "recorder": _credentials(recorder),

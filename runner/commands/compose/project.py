@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.runner.commands.compose import _self_contained, _settings
 from vicinal.runner.commands.compose.certificates import Authority
 from vicinal.runner.commands.compose.plan import (
     BROKER,
@@ -41,6 +42,10 @@ _COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this f
 This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
 
     sh play.sh"""
+_SELF_CONTAINED_COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.
+This file contains no secrets. The service `setup` generates them for each run. Start the project with:
+
+    docker compose up"""
 _PLAY = Path(__file__).with_name("play.sh")  # every project gets an identical copy of this script
 
 
@@ -64,6 +69,7 @@ class ComposeOptions:
         days: the validity period of the certificates.
         page: whether to serve a web page that shows the run.
         broker_image: a Mosquitto 2 image to use instead of the pinned one.
+        memory: memory limits as for ``--memory``, such as ``["512M", "recorder=2G"]``.
     """
 
     out: Path
@@ -74,6 +80,7 @@ class ComposeOptions:
     days: int = 365
     page: bool = False
     broker_image: str | None = None
+    memory: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,23 +110,11 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
     Raises:
         UserError: if the project cannot be written. Another tool's project is left untouched.
     """
-    out = wishes.out
-    checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
-    _look(out)
-    plan = plan_of(loaded, wishes.hosts, wishes.guest, page=wishes.page)
-    if plan.containers > MOST_CONTAINERS:
-        raise UserError(
-            f"{plan.containers} containers, {len(plan.seats)} of them for agents: a Docker network "
-            f"holds {MOST_CONTAINERS}; use --hosts H to run several agents per container"
-        )
+    out, plan = wishes.out, _checked_plan(loaded, wishes, warn)
     run = directory.new_run_id(str(loaded.spec.name))
-    files = {
-        name: text.encode(errors="surrogateescape") for name, text in secrets_of(loaded, plan, run).items()
-    }
-    files |= certificates(plan, run, wishes.days)
-    images = tuple(f"{wishes.images}-{kind}:{version('vicinal')}" for kind in ("agent", "recorder"))
+    files = _secret_files(loaded, plan, run, wishes.days)
     text = dump(
-        document(plan, (images[0], images[1]), wishes.checkout), _COMMENT.format(name=loaded.spec.name)
+        document(plan, _images(wishes.images), wishes.checkout), _COMMENT.format(name=loaded.spec.name)
     )
     owner = (os.getuid(), os.getgid()) if os.getuid() else (NOT_ROOT, NOT_ROOT)
     try:
@@ -128,15 +123,88 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
         runs = out / "runs"
         runs.mkdir(mode=0o700, exist_ok=True)
         os.chown(runs, *owner)
-        (out / ".gitignore").write_text("/.env\n/runs/\n/secrets/\n", "utf-8")
-        (out / ".env").write_text(_environment(owner, wishes.broker_image), "utf-8")
-        (out / "mosquitto.conf").write_text(f"# {_OURS}.\n{mosquitto_conf(plan)}", "utf-8")
-        (out / "compose.yaml").write_text(text, "utf-8")
-        (out / "play.sh").write_bytes(_PLAY.read_bytes())
-        (out / "play.sh").chmod(0o755)
+        if _is_self_contained(out):
+            (out / _settings.FILE).unlink(missing_ok=True)
+        _write_common(wishes, plan, text, f"VICINAL_USER={owner[0]}:{owner[1]}\n")
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None
     return Project(out, plan, run, owner)
+
+
+def _write_self_contained(
+    loaded: LoadedScenario, wishes: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
+) -> DeploymentPlan:
+    """Write a project that generates its secrets in a container, which loads the scenario file again with
+    ``overrides`` and ``seed``.
+
+    Raises:
+        UserError: if the project cannot be written, or needs a feature that such projects lack.
+    """
+    out, plan = wishes.out, _checked_plan(loaded, wishes, warn)
+    if plan.guest or plan.page or (plan.harm and plan.harm.broker):
+        raise UserError("--self-contained does not support --guest, --page or broker-kill faults; omit it")
+    if not loaded.path.resolve().is_relative_to(out.resolve()):
+        raise UserError(f"--self-contained: {loaded.path} is outside {out}; copy it and its files there")
+    if (out / _settings.FILE).exists() and not _is_self_contained(out):
+        raise UserError(f"{out / _settings.FILE}: was not written by vicinal compose; choose another --out")
+    scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
+    settings = _settings.SetupSettings(
+        scenario, overrides, seed, wishes.hosts, wishes.days, _settings.layout_of(plan)
+    )
+    converted = _self_contained.convert(
+        document(plan, _images(wishes.images), wishes.checkout), plan, NOT_ROOT
+    )
+    try:
+        _write_common(
+            wishes, plan, dump(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name)), ""
+        )
+        (out / _settings.FILE).write_text(settings.to_json(), "utf-8")
+    except OSError as error:
+        raise UserError(f"{error.filename or out}: {error.strerror}") from None
+    return plan
+
+
+def _is_self_contained(out: Path) -> bool:
+    compose = out / "compose.yaml"
+    return compose.exists() and f"\n  {_self_contained.SETUP}:\n" in compose.read_text("utf-8", "replace")
+
+
+def _checked_plan(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn) -> DeploymentPlan:
+    """Validate the options and the project directory, and plan the deployment."""
+    checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
+    _look(wishes.out)
+    plan = plan_of(loaded, wishes.hosts, wishes.guest, page=wishes.page, memory=wishes.memory)
+    if plan.containers > MOST_CONTAINERS:
+        raise UserError(
+            f"{plan.containers} containers, {len(plan.seats)} of them for agents: a Docker network "
+            f"holds {MOST_CONTAINERS}; use --hosts H to run several agents per container"
+        )
+    return plan
+
+
+def _images(prefix: str) -> tuple[str, str]:
+    """Return the names of the agent image and the recorder image."""
+    return f"{prefix}-agent:{version('vicinal')}", f"{prefix}-recorder:{version('vicinal')}"
+
+
+def _secret_files(loaded: LoadedScenario, plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
+    """Generate all configurations, passwords, certificates and keys of a run, by file name."""
+    texts = secrets_of(loaded, plan, run)
+    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
+    return files | certificates(plan, run, days)
+
+
+def _write_common(wishes: ComposeOptions, plan: DeploymentPlan, compose: str, environment: str) -> None:
+    """Write the files that hold no secrets. ``environment`` is the start of the file ``.env``."""
+    out = wishes.out
+    if wishes.broker_image is not None:
+        environment += f"VICINAL_BROKER_IMAGE={wishes.broker_image}\n"
+    (out / ".gitignore").write_text("/.env\n/runs/\n/secrets/\n", "utf-8")
+    (out / ".env").write_text(environment, "utf-8")
+    (out / "mosquitto.conf").write_text(f"# {_OURS}.\n{mosquitto_conf(plan)}", "utf-8")
+    (out / "compose.yaml").write_text(compose, "utf-8")
+    (out / "play.sh").write_bytes(_PLAY.read_bytes())
+    (out / "play.sh").chmod(0o755)
 
 
 def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, warn: Warn) -> None:
@@ -155,12 +223,6 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
             "the scenario uses a custom class that is not defined in the scenario's directory; put "
             "its module there, or pass --images with images that contain it"
         )
-
-
-def _environment(owner: tuple[int, int], broker_image: str | None) -> str:
-    """Return the contents of ``.env``, the machine-specific settings that Docker Compose reads."""
-    image = f"VICINAL_BROKER_IMAGE={broker_image}\n" if broker_image is not None else ""
-    return f"VICINAL_USER={owner[0]}:{owner[1]}\n{image}"
 
 
 def _look(out: Path) -> None:
@@ -200,18 +262,23 @@ def lay_secrets(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> N
     """
     made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:
-        for name, content in files.items():
-            for parent in reversed(Path(name).parents[:-1]):
-                (made / parent).mkdir(exist_ok=True)
-                os.chown(made / parent, *owner)
-            # Restrict the file's mode before writing the secret.
-            handle = os.open(made / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
-            with os.fdopen(handle, "wb") as file:
-                os.fchown(handle, *owner)
-                file.write(content)
-        os.chown(made, *owner)
+        _write_secrets(made, files, owner)
         place = out / "secrets"
         shutil.rmtree(place, ignore_errors=True)
         made.rename(place)
     finally:
         shutil.rmtree(made, ignore_errors=True)
+
+
+def _write_secrets(folder: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
+    """Write files that only ``owner`` can read into an empty directory."""
+    for name, content in files.items():
+        for parent in reversed(Path(name).parents[:-1]):
+            (folder / parent).mkdir(exist_ok=True)
+            os.chown(folder / parent, *owner)
+        # Restrict the file's mode before writing the secret.
+        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
+        with os.fdopen(handle, "wb") as file:
+            os.fchown(handle, *owner)
+            file.write(content)
+    os.chown(folder, *owner)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner.commands.compose._memory import base_memory
 from vicinal.runner.commands.compose.faults import LINE_PORT, of_the_broker
 from vicinal.runner.commands.compose.plan import (
     BROKER,
@@ -38,11 +39,6 @@ USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}
 # Files in a container's temporary file system. ALIVE and READY are read by health checks, and CUTS lists the
 # links that the user has cut.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# An agent container may use _MEMORY plus _MEMORY_PER_AGENT for each agent. Measured use is 43 MiB for one
-# agent, and 114 MiB for 500 agents with a TLS connection each. Each agent may also keep 1 MiB of
-# unacknowledged telemetry (`vicinal.node.driver.telemetry.LIMIT`), because the recorder has no permission to
-# publish acknowledgements.
-_MEMORY, _MEMORY_PER_AGENT = 128, 2  # MiB
 # The limit on open files, which broker connections and the agents' state files need. Some container engines
 # default to 1,024 and nearly all allow 4,096, so request more than 4,096 only when necessary.
 _FILES, _FILES_PER_AGENT = 4096, 4
@@ -83,8 +79,8 @@ def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None
 
 
 def memory_of(agents: int) -> int:
-    """Return the memory limit in MiB for a process with this many agents."""
-    return _MEMORY + _MEMORY_PER_AGENT * agents
+    """Return the lowest default memory limit in MiB for a process with this many agents."""
+    return base_memory(agents)
 
 
 def _process() -> dict[str, Any]:
@@ -117,7 +113,7 @@ def _broker(plan: DeploymentPlan) -> dict[str, Any]:
         # Replace the volumes that the image declares with tmpfs.
         "tmpfs": ["/mosquitto/data:size=1m", "/mosquitto/log:size=1m"],
         "healthcheck": _health(["CMD-SHELL", f"{asked} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
-        **_limits("1.0", 256, 32),
+        **_limits("1.0", plan._limits.broker, 32),
         **(
             {"networks": ["agents", "outside"], "ports": [f"127.0.0.1:{GUEST_PORT}:{GUEST_PORT}"]}
             if plan.guest
@@ -143,7 +139,7 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         "environment": {"MPLCONFIGDIR": "/tmp"},
         "healthcheck": _health(["CMD", "test", "-f", READY], "2s"),
         "depends_on": _after(BROKER),
-        **_limits("1.0", 1024, 128),
+        **_limits("1.0", plan._limits.recorder, 128),
     }
 
 
@@ -193,7 +189,7 @@ def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         "healthcheck": _health(["CMD-SHELL", f'test -n "$$(find {ALIVE} -mmin -0.25)"'], "15s"),
         # Wait for the recorder so that the first round is recorded.
         "depends_on": _after(BROKER, RECORDER),
-        **_limits("1.0" if most > 1 else "0.5", memory_of(most), 32),
+        **_limits("1.0" if most > 1 else "0.5", plan._limits.agent, 32),
     }
 
 
@@ -216,7 +212,9 @@ def _build(checkout: str | None, target: str) -> dict[str, Any]:
         return {}
     # Escape dollar signs, which Compose would otherwise interpolate.
     context = checkout.replace("$", "$$")
-    return {"build": {"context": context, "dockerfile": "docker/Dockerfile", "target": target}}
+    build = {"context": context, "dockerfile": "docker/Dockerfile", "target": target}
+    # Compose passes a build argument without a value only if the environment defines it.
+    return {"build": {**build, "args": ["VICINAL_PYTHON_IMAGE"]}}
 
 
 def _restart(plan: DeploymentPlan) -> dict[str, Any]:

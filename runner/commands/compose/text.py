@@ -58,4 +58,4 @@ def dump(document: dict[str, Any], comment: str) -> str:
 
     Dumper.add_representer(AnchoredMapping, represent)
     text: str = yaml.dump(document, Dumper=Dumper, sort_keys=False, width=110, allow_unicode=True)
-    return "".join(f"# {line}\n" for line in comment.splitlines()) + "\n" + text
+    return "".join(f"# {line}".rstrip() + "\n" for line in comment.splitlines()) + "\n" + text

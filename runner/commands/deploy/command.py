@@ -58,6 +58,7 @@ def deploy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
             arguments.days,
             arguments.broker_image,
             arguments.nats,
+            getattr(arguments, "memory", ()),
         ),
         warn,
     )

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.runner.commands.compose._memory import OOM_KILLED
 from vicinal.runner.commands.compose.plan import BROKER, PORT, SECRETS, STORE
-from vicinal.runner.commands.compose.services import ALIVE, MOSQUITTO, READY, memory_of
+from vicinal.runner.commands.compose.services import _MOSQUITTO_CONF, ALIVE, MOSQUITTO, READY, _broker_secrets
 from vicinal.runner.commands.deploy import nats
 from vicinal.runner.commands.deploy.pods import (
     COMPONENT,
@@ -39,7 +40,8 @@ _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"
 # This script runs a pod's agent process and restarts it after a kill. If Kubernetes restarted the container
 # instead, the Job would not count failed pods. Agents in a replacement pod need that count to learn that they
-# are rejoining a run; without it, they would wait forever in round 0.
+# are rejoining a run; without it, they would wait forever in round 0. After an out-of-memory kill the
+# script exits, so that the pod's status shows the cause.
 _AGAIN = f"""echo "$LOST" > {_LIVES}
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MOST_RESTARTS}`; do
@@ -47,6 +49,7 @@ for _ in `seq {MOST_RESTARTS}`; do
     wait $!
     code=$?
     [ $code -gt 128 ] || break
+    if {OOM_KILLED}; then break; fi
 done
 exit $code"""
 # This script delays the agents until the recorder's DNS name resolves, so that the first round is recorded.
@@ -73,7 +76,7 @@ def objects(
         shares: the number of Secrets that hold the agents' configurations.
     """
     return {
-        **({} if plan.nats else {"broker.yaml": _broker(broker_image or MOSQUITTO)}),
+        **({} if plan.nats else {"broker.yaml": _broker(plan, broker_image or MOSQUITTO)}),
         "recorder.yaml": _recorder(plan, images[1]),
         "agents.yaml": [_agents(plan, images[0], shares)],
         "network.yaml": _network(plan),
@@ -164,7 +167,7 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
             {"name": "store", "mountPath": STORE},
         ],
         "livenessProbe": probe(["sh", "-c", f'test -n "$(find {ALIVE} -mmin -0.25)"'], 15),
-        **limits("1" if most > 1 else "500m", memory_of(most)),
+        **limits("1" if most > 1 else "500m", plan._limits.agent),
     }
     waiting = {"name": "wait", **pulled(image), "command": ["python", "-c", _WAIT], **limits("100m", 64)}
     volumes = [
@@ -192,7 +195,7 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
     }
 
 
-def _broker(image: str) -> list[Object]:
+def _broker(plan: DeploymentPlan, image: str) -> list[Object]:
     # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
     # broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
@@ -201,13 +204,14 @@ def _broker(image: str) -> list[Object]:
         **pulled(image),
         "ports": [{"containerPort": PORT}],
         "volumeMounts": [
-            {"name": "config", "mountPath": "/mosquitto/config", "readOnly": True},
-            {"name": "secrets", "mountPath": SECRETS, "readOnly": True},
+            # Mount each file. In a whole volume, files are symbolic links, which Mosquitto 2.1 refuses.
+            {"name": "config", "mountPath": _MOSQUITTO_CONF, "subPath": "mosquitto.conf", "readOnly": True},
+            *mounts("secrets", _broker_secrets(plan)),
             {"name": "data", "mountPath": "/mosquitto/data"},
             {"name": "log", "mountPath": "/mosquitto/log"},
         ],
         "readinessProbe": probe(["sh", "-c", f"{asked} >/dev/null 2>&1; test $? -eq 5"], 5),
-        **limits("1", 256),
+        **limits("1", plan._limits.broker),
     }
     volumes = [
         {"name": "config", "configMap": {"name": BROKER}},
@@ -246,7 +250,7 @@ def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
             {"name": "tmp", "mountPath": "/tmp"},
         ],
         "readinessProbe": probe(["test", "-f", READY], 2),
-        **limits("1", 1024),
+        **limits("1", plan._limits.recorder),
     }
     volumes = [
         {"name": "public", "secret": {"secretName": "public"}},

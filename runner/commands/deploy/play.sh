@@ -94,6 +94,19 @@ made=$(all get --output 'jsonpath={range .items[*]}{.metadata.uid}{"\n"}{end}')
 states='{range .items[*]}{range .status.initContainerStatuses[*]}{.state.waiting.reason} {.image}{"\n"}{end}
 {range .status.containerStatuses[*]}{.state.waiting.reason} {.image}{"\n"}{end}
 {range .status.conditions[*]}{.reason} {.message}{"\n"}{end}{end}'
+# End the run when a pod exceeds its memory limit, because a replacement would reach the same limit.
+check_memory() {
+    killed=$(k get pods --selector $ours --no-headers --output "custom-columns=$columns" 2> /dev/null |
+        grep OOMKilled) || return 0
+    # shellcheck disable=SC2086  # a list of words
+    set -- $killed
+    case $1 in broker*) kind=broker= ;; recorder*) kind=recorder= ;; *) kind= ;; esac
+    say "pod $1 ran out of memory at its limit of $2; raise the limit with \`vicinal deploy --memory ${kind}SIZE\`"
+    exit 1
+}
+columns='NAME:.metadata.name,LIMIT:.spec.containers[0].resources.limits.memory'
+columns="$columns,NOW:.status.containerStatuses[*].state.terminated.reason"
+columns="$columns,BEFORE:.status.containerStatuses[*].lastState.terminated.reason"
 waiting=
 while :; do
     case $(recorder phase) in
@@ -111,7 +124,9 @@ while :; do
         --output 'jsonpath={range .items[*]}{.involvedObject.uid} {.message}{"\n"}{end}' |
         grep -F "$made" | grep -v serviceaccount | head -n 1)
     [ -z "$said" ] || refuse "the cluster refuses a pod (${said#* }); use fewer --hosts, or another --namespace"
-    if [ -n "$(k get job agents --output 'jsonpath={.status.failedIndexes}')" ]; then
+    failed=$(k get job agents --output 'jsonpath={.status.failedIndexes}')
+    check_memory
+    if [ -n "$failed" ]; then
         say "an agent pod has failed permanently (recovery.restart = true replaces lost ones). End of the logs:"
         k logs --selector "$ours,job-name=agents" --container agent --tail 1 --ignore-errors | head -n 3 >&2
         exit 1
@@ -123,5 +138,6 @@ while :; do
 done
 wait "$following"
 code=$(recorder 'containerStatuses[*].state.terminated.exitCode')
+[ "$code" = 0 ] || check_memory
 [ -n "$code" ] || say "the recorder's pod was lost before its verdict"
 exit "${code:-1}"

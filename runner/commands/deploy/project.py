@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 from dataclasses import dataclass, replace
-from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,9 +15,8 @@ from vicinal.runner.commands.compose.plan import (
     _secret_key,
     mosquitto_conf,
     plan_of,
-    secrets_of,
 )
-from vicinal.runner.commands.compose.project import IMAGES, certificates, checked, lay_secrets
+from vicinal.runner.commands.compose.project import IMAGES, _images, _secret_files, checked, lay_secrets
 from vicinal.runner.commands.compose.text import dump
 from vicinal.runner.commands.deploy import kubernetes, nats
 from vicinal.runner.commands.deploy.kubernetes import APPLY_LIMIT, RECORDER, SECRET_LIMIT
@@ -26,7 +24,7 @@ from vicinal.runner.errors import UserError
 from vicinal.runner.record import directory
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.topologies import LoadedScenario
 
@@ -52,6 +50,7 @@ class DeployOptions:
         days: the validity period of the certificates.
         broker_image: an image to use instead of the pinned Mosquitto 2 or the chart's nats-server.
         nats: whether the broker is a three-server NATS cluster.
+        memory: memory limits as for ``--memory``, such as ``["512M", "recorder=2G"]``.
     """
 
     out: Path
@@ -61,6 +60,7 @@ class DeployOptions:
     days: int = 365
     broker_image: str | None = None
     nats: bool = False
+    memory: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,21 +93,22 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
     if wishes.namespace is not None and not _NAMESPACE.fullmatch(wishes.namespace):
         expected = "up to 63 lowercase letters, digits and hyphens, with no hyphen at an end"
         raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
+    if wishes.nats and any(option.lower().startswith(BROKER) for option in wishes.memory):
+        raise UserError("--memory broker=SIZE applies to Mosquitto; the servers of --nats have no limit")
     _look(out)
-    plan = replace(plan_of(loaded, wishes.hosts, None), unordered=True, nats=wishes.nats)
+    plan = replace(
+        plan_of(loaded, wishes.hosts, None, memory=wishes.memory), unordered=True, nats=wishes.nats
+    )
     # Kubernetes names, unlike scenario names, allow at most 63 characters and no underscores.
     plan = replace(plan, name=plan.name.replace("_", "-")[:63].rstrip("-"))
     run = directory.new_run_id(str(loaded.spec.name))
-    files = {
-        name: text.encode(errors="surrogateescape") for name, text in secrets_of(loaded, plan, run).items()
-    }
-    files |= certificates(plan, run, wishes.days)
+    files = _secret_files(loaded, plan, run, wishes.days)
     secrets = _secrets(plan, files)
     if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > APPLY_LIMIT:
         warn("Secrets of this size need `kubectl apply --server-side`, unless you use play.sh")
-    images = tuple(f"{wishes.images}-{kind}:{version('vicinal')}" for kind in ("agent", RECORDER))
+    images = _images(wishes.images)
     shares = sum(name.startswith("parts-") for name in secrets)
-    holds = kubernetes.objects(plan, (images[0], images[1]), wishes.broker_image, shares)
+    holds = kubernetes.objects(plan, images, wishes.broker_image, shares)
     namespace = wishes.namespace or plan.name
     if wishes.namespace is None:
         holds = {"namespace.yaml": [kubernetes.namespace(namespace)], **holds}

@@ -123,7 +123,7 @@ def serve(
     grants: Sequence[Grant],
     host: str,
     port: int,
-    member: Member,
+    member: Member | None,
     papers: tuple[bytes, ...] | None,
     restart: bool,
 ) -> TaskExit | None:
@@ -133,7 +133,7 @@ def serve(
         run: the run's id.
         grants: the broker's users.
         host, port: the address for client connections.
-        member: the server's cluster configuration.
+        member: the server's cluster configuration, or None if it is the only server.
         papers: the server's certificate, its key and the CA certificate, or None to disable TLS.
         restart: whether to restart the server if it is killed.
     """

@@ -10,6 +10,7 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import urlsplit
 
+from vicinal.node._build import build_id
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -93,10 +94,10 @@ class Scheduler:
         return found
 
     async def check(self, workers: Sequence[str]) -> None:
-        """Check that the workers have the same version of vicinal as this process.
+        """Check that the workers have the same version and build of vicinal as this process.
 
         Raises:
-            UserError: if a worker lacks vicinal or has another version.
+            UserError: if a worker lacks vicinal or has another version or build.
         """
         mine = version("vicinal")
         for worker, found in (
@@ -106,6 +107,13 @@ class Scheduler:
                 has = f"has vicinal {found}" if isinstance(found, str) else "has no package vicinal"
                 raise UserError(
                     f"worker {worker} {has}; expected {mine}, the local version: install it on the workers"
+                )
+        for worker, found in (await self.each(build_id, workers=workers)).items():
+            if found != build_id():
+                has = f"build {found}" if isinstance(found, str) else f"an unknown build ({_line(found)})"
+                raise UserError(
+                    f"worker {worker} has {has} of vicinal {mine}; expected build {build_id()}, the local "
+                    "one: install the same source on the workers and restart them"
                 )
 
     async def each(self, function: Callable[..., Any], *arguments: Any, workers: Sequence[str]) -> Any:

@@ -1,0 +1,158 @@
+"""The programs that a self-contained Compose project runs in its containers.
+
+``setup`` generates the secrets. ``record COMMAND...`` runs the recorder and then stops the other services.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.commands.compose import _self_contained as layout
+from vicinal.runner.commands.compose._memory import OOM_KILLED
+from vicinal.runner.commands.compose._settings import SetupSettings
+from vicinal.runner.commands.compose.command import warn
+from vicinal.runner.commands.compose.plan import BROKER, RECORDER
+from vicinal.runner.commands.compose.project import NOT_ROOT, _secret_files, _write_secrets
+from vicinal.runner.commands.compose.services import _broker_secrets, _recorder_secrets, _store
+from vicinal.runner.errors import UserError
+from vicinal.runner.judge import guarantee
+from vicinal.runner.record import directory
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_RUNS = Path("/runs")
+_SHUTDOWN_SECONDS = 8.0  # less than the time after which Docker kills a container that it stops
+
+
+def set_up(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int, int]) -> str:
+    """Generate secrets for a new run and erase the agents' state, unless a run is in progress.
+
+    Args:
+        project: the project directory.
+        volumes: the directory in which the project's volumes are mounted by name.
+        owner: the user and group id of the recorder.
+        user: the user and group id of the broker and the agents.
+    Returns:
+        A line that describes what was done.
+    Raises:
+        UserError: if the scenario is invalid, or services of a finished run do not exit.
+    """
+    state = volumes / layout.STATE
+    (state / layout.ACTIVE).touch()
+    finished = (state / layout.FINISHED).exists()
+    if not _wait_for_services(state, _SHUTDOWN_SECONDS if finished else 0.0):
+        if finished:
+            raise UserError("containers of the previous run are still running; run `docker compose down`")
+        return "a run is in progress and keeps its secrets"
+    settings = SetupSettings.read(project)
+    loaded, plan = settings.load(project)
+    guarantee.require(loaded, warn)
+    run = directory.new_run_id(str(loaded.spec.name))
+    files = _secret_files(loaded, plan, run, settings.days)
+    files["mosquitto.conf"] = (project / "mosquitto.conf").read_bytes()
+
+    def select(*names: str) -> dict[str, bytes]:
+        return {name: files[name] for name in names}
+
+    secrets = {
+        BROKER: select(*_broker_secrets(plan), "mosquitto.conf"),
+        RECORDER: select(*_recorder_secrets(plan), *plan.modules),
+    }
+    for seat in plan.seats:
+        secrets[seat.service] = {
+            **select("ca.pem", *plan.modules),
+            "part.json": files[f"{seat.service}.json"],
+        }
+        if plan.restart:
+            _clear(volumes / _store(seat))
+            os.chown(volumes / _store(seat), *user)
+    for service, own in secrets.items():
+        folder = volumes / layout.secrets_volume(service)
+        _clear(folder)
+        _write_secrets(folder, own, owner if service == RECORDER else user)
+    (state / layout.SUPERVISOR_FILE).write_text(layout.SUPERVISOR, "utf-8")
+    (state / layout.FINISHED).unlink(missing_ok=True)
+    os.chown(state, *owner)
+    return f"generated secrets for run {run}"
+
+
+def record(command: Sequence[str], state: Path) -> int:
+    """Run the recorder, make the broker and the agents exit, and return the recorder's exit code."""
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as recorder:
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda number, frame: recorder.send_signal(number))
+        result, _ = recorder.communicate()
+    code = recorder.returncode
+    if code == -signal.SIGKILL and subprocess.call(["sh", "-c", OOM_KILLED]) == 0:
+        sys.stderr.write("out of memory; use vicinal compose --memory recorder=SIZE, or edit compose.yaml\n")
+    (state / layout.FINISHED).touch()
+    # Print the result late, because Compose prints a line for every container that exits.
+    _wait_for_services(state, _SHUTDOWN_SECONDS)
+    sys.stdout.buffer.write(result)
+    return code if code >= 0 else 128 - code
+
+
+def _wait_for_services(state: Path, seconds: float) -> bool:
+    """Wait until the broker and all agents have exited. Return False if that takes more than ``seconds``."""
+    deadline = time.monotonic() + seconds
+    with (state / layout.ACTIVE).open() as lock:
+        while True:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                if time.monotonic() >= deadline:
+                    return False
+                time.sleep(0.1)
+            else:
+                return True
+
+
+def _clear(folder: Path) -> None:
+    for path in folder.iterdir():
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
+def _recorder_user(project: Path) -> tuple[int, int]:
+    """Return the user and group id that must write the runs so that the project's owner can read them."""
+    status = project.stat()
+    # With rootless Docker, user 0 in a container is the unprivileged user who runs the engine.
+    users = Path("/proc/self/uid_map")
+    rootless = users.exists() and users.read_text("ascii").split()[:2] != ["0", "0"]
+    return (status.st_uid, status.st_gid) if status.st_uid or rootless else (NOT_ROOT, NOT_ROOT)
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run the program that the first argument names, and return its exit code."""
+    try:
+        if arguments[0] == "record":
+            state = Path(layout.STATE_PATH)
+            status = state.stat()
+            os.setgroups([])
+            os.setgid(status.st_gid)
+            os.setuid(status.st_uid)
+            return record(arguments[1:], state)
+        project = Path(layout.PROJECT)
+        owner = _recorder_user(project)
+        os.chown(_RUNS, *owner)
+        _RUNS.chmod(0o700)
+        sys.stdout.write(set_up(project, Path(layout.VOLUMES), owner, (NOT_ROOT, NOT_ROOT)) + "\n")
+    except (UserError, OSError) as error:
+        sys.stderr.write(f"vicinal: {error}\n")
+        return 2
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,82 @@
+"""The file ``setup.json``, from which a self-contained Compose project generates its secrets."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner import given
+from vicinal.runner.commands.compose.plan import plan_of
+from vicinal.runner.errors import UserError
+from vicinal.runner.record.files import read_json
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.runner.commands.compose.plan import DeploymentPlan
+    from vicinal.topologies import LoadedScenario
+
+FILE = "setup.json"
+_REGENERATE = "regenerate the project with `vicinal compose --self-contained`"
+
+
+@dataclass(frozen=True, slots=True)
+class SetupSettings:
+    """The arguments with which a self-contained project was generated.
+
+    Attributes:
+        scenario: the scenario file, relative to the project directory.
+        overrides, seed, hosts, days: the values of ``--set``, ``--seed``, ``--hosts`` and ``--days``.
+        layout: the properties of the scenario that compose.yaml depends on, from ``layout_of``.
+    """
+
+    scenario: str
+    overrides: Sequence[str]
+    seed: int | None
+    hosts: int | None
+    days: int
+    layout: dict[str, Any]
+
+    def to_json(self) -> str:
+        """Return the contents of the settings file."""
+        return json.dumps({"format": 1, **asdict(self)}, indent=1) + "\n"
+
+    @classmethod
+    def read(cls, project: Path) -> SetupSettings:
+        """Read a project's settings file, or raise ``UserError``."""
+        match read_json(project / FILE, "settings file"):
+            case {
+                "format": 1,
+                "scenario": str(scenario),
+                "overrides": list(overrides),
+                "seed": int() | None as seed,
+                "hosts": int() | None as hosts,
+                "days": int(days),
+                "layout": dict(layout),
+            }:
+                return cls(scenario, overrides, seed, hosts, days, layout)
+        raise UserError(f"{project / FILE}: expected settings in format 1; {_REGENERATE}")
+
+    def load(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
+        """Load the project's scenario and plan its deployment.
+
+        Raises:
+            UserError: if the scenario is invalid, or was edited so that compose.yaml no longer fits it.
+        """
+        loaded = given.load(project / self.scenario, self.overrides, self.seed)
+        plan = plan_of(loaded, self.hosts and min(self.hosts, len(loaded.agents)), None)
+        for key, value in layout_of(plan).items():
+            if value != self.layout.get(key):
+                raise UserError(f"{self.scenario}: compose.yaml was written for other {key}; {_REGENERATE}")
+        return loaded, plan
+
+
+def layout_of(plan: DeploymentPlan) -> dict[str, Any]:
+    """Return the properties of a plan that cannot change without a new compose.yaml."""
+    return {
+        "agents": [seat.service for seat in plan.seats],
+        "recovery settings": {"restart": plan.restart},
+        "faults": {"broker": plan.harm.broker} if plan.harm else None,
+    }
