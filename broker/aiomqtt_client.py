@@ -6,6 +6,7 @@ The adapter works around the following behaviour of aiomqtt:
 - It warns about more than ten concurrent ``publish`` calls, so a single task sends all messages in order.
 - It leaves Nagle's algorithm enabled by default.
 - It misses a connection that closes before CONNACK, and leaks one on which CONNACK never arrives.
+- It keeps waiting for a SUBACK after the connection is lost.
 """
 
 from __future__ import annotations
@@ -19,25 +20,29 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import aiomqtt
+from paho.mqtt.client import convert_connack_rc_to_reason_code
+from paho.mqtt.enums import ConnackCode
 
 from vicinal.broker import tls
+from vicinal.broker._subscribing import subscribe_in_batches
 from vicinal.broker.transport import (
     WRITE_LIMIT,
     BrokerRefused,
     BrokerUnreachable,
-    NotPermitted,
     OnMessage,
     Transport,
 )
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from vicinal.broker.transport import Address
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
+# The CONNACK code "server unavailable" in MQTT 3.1.1, and the MQTT 5 code into which paho translates it.
+_UNAVAILABLE = (3, 0x88)
 # Bytes added to each message's size when measuring the send queue, so that the queue's limit also applies to
 # empty messages.
 OVERHEAD = 100
@@ -68,7 +73,9 @@ class AiomqttTransport(Transport):
             await client.__aenter__()
             self._client = client
         except aiomqtt.exceptions.MqttConnectError as error:
-            raise BrokerRefused(f"{self.address}, user {self.address.user!r}: {error}") from None
+            refused = BrokerRefused(f"{self.address}, user {self.address.user!r}: {error}")
+            refused.transient = error.rc in _UNAVAILABLE
+            raise refused from None
         except aiomqtt.MqttError as error:
             # aiomqtt wraps the underlying error in its own exception.
             cause = error.__context__ or error
@@ -85,20 +92,17 @@ class AiomqttTransport(Transport):
         self._watcher = asyncio.create_task(self._watch(client), name=f"{self.client_id}-watcher")
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
-        """Subscribe to topics. A connection lost during the call is reported only after the timeout."""
-        if not topics:
-            return
+        """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
+        await subscribe_in_batches(self, topics, partial(self._subscribe, timeout=timeout))
+
+    async def _subscribe(self, topics: Sequence[str], timeout: float) -> Sequence[int]:
         if self._client is None or self._lost:
             raise BrokerUnreachable(f"{self.address}: cannot subscribe, not connected")
         try:
             codes = await self._client.subscribe([(topic, 0) for topic in topics], timeout=timeout)
         except aiomqtt.MqttError as error:
             raise BrokerUnreachable(f"{self.address}: SUBSCRIBE failed: {error}") from None
-        numbers = [code if isinstance(code, int) else code.value for code in codes]
-        if refused := [topic for topic, code in zip(topics, numbers, strict=True) if code >= 0x80]:
-            raise NotPermitted(
-                f"{self.address}: user {self.address.user!r} may not subscribe to {', '.join(refused)}"
-            )
+        return [code if isinstance(code, int) else code.value for code in codes]
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Queue a message for sending. Count it as dropped if the connection is down or the queue is full."""
@@ -131,6 +135,11 @@ class AiomqttTransport(Transport):
                 await client.__aexit__(None, None, None)
         finally:
             await client.cut()
+
+    async def _abort(self) -> None:
+        if self._client is not None and self._watcher is not None:
+            self._client.shut()
+            await asyncio.wait({self._watcher}, timeout=CLOSE_TIMEOUT)
 
     async def _send(self, client: _Client) -> None:
         while (message := await self._outbox.get()) is not None:
@@ -206,8 +215,18 @@ class _Client(aiomqtt.Client):
         )
         # aiomqtt connects in a thread that cannot be cancelled, so the thread needs its own timeout.
         self._client.connect_timeout = timeout
+        # If the broker refuses MQTT 3.1.1, paho would reconnect with 3.1 and block the event loop meanwhile.
+        self._client._reconnect_on_failure = False
+        self._client._handle_connack = partial(self._check_version, self._client._handle_connack)  # type: ignore[method-assign]
         if address.tls:
             self._client._ssl_wrap_socket = partial(_secured, address, timeout)  # type: ignore[method-assign]
+
+    def _check_version(self, handle_connack: Callable[[], Any]) -> Any:
+        """Report a CONNACK that refuses the protocol version, for which paho calls no callback."""
+        if self._client._in_packet["packet"][1:] == b"\x01" and not self._connected.done():
+            reason = convert_connack_rc_to_reason_code(ConnackCode.CONNACK_REFUSED_PROTOCOL_VERSION)
+            self._connected.set_exception(aiomqtt.exceptions.MqttConnectError(reason))
+        return handle_connack()
 
     def _inbox(self, on_message: OnMessage) -> type[asyncio.Queue[aiomqtt.Message]]:
         client = self
@@ -230,6 +249,9 @@ class _Client(aiomqtt.Client):
 
     def _on_disconnect(self, *args: Any, **kwargs: Any) -> None:
         super()._on_disconnect(*args, **kwargs)
+        for answer in self._pending_subscribes.values():
+            if not answer.done():
+                answer.set_exception(aiomqtt.MqttError("connection lost"))
         # Fail any connection attempt in progress, or it would keep waiting for the broker's CONNACK on a
         # closed connection. aiomqtt's __aenter__ holds the lock during an attempt.
         if self._lock.locked() and not self._connected.done():

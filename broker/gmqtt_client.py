@@ -24,13 +24,13 @@ from gmqtt.mqtt.package import Package
 from gmqtt.mqtt.protocol import MQTTProtocol
 
 from vicinal.broker import tls
+from vicinal.broker._subscribing import subscribe_in_batches
 from vicinal.broker.transport import (
     PACKET_LIMIT,
     TURN,
     WRITE_LIMIT,
     BrokerRefused,
     BrokerUnreachable,
-    NotPermitted,
     OnLost,
     OnMessage,
     Transport,
@@ -94,25 +94,23 @@ class GmqttTransport(Transport):
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
         """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
-        if not topics:
-            return  # a SUBSCRIBE without filters would break the protocol
+        await subscribe_in_batches(self, topics, functools.partial(self._subscribe, timeout=timeout))
+
+    async def _subscribe(self, topics: Sequence[str], timeout: float) -> Sequence[int]:
         client, link = self._client, self._link
         if client is None or link is None or link.lost is not None:
             raise BrokerUnreachable(f"{self.address}: cannot subscribe, not connected")
         answer: asyncio.Future[Sequence[int]] = asyncio.get_running_loop().create_future()
         mid = client.subscribe([gmqtt.Subscription(topic) for topic in topics])
+        client.subscriptions.clear()  # gmqtt would keep every filter and scan them all at each SUBACK
         client.awaited[mid] = answer
         try:
             async with asyncio.timeout(timeout):
-                codes = await answer
+                return await answer
         except TimeoutError:
             raise BrokerUnreachable(f"{self.address}: SUBSCRIBE unanswered for {timeout:g} s") from None
         finally:
             client.awaited.pop(mid, None)
-        if refused := [topic for topic, code in zip(topics, codes, strict=True) if code >= 0x80]:
-            raise NotPermitted(
-                f"{self.address}: user {self.address.user!r} may not subscribe to {', '.join(refused)}"
-            )
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Queue a message for sending. Count it as dropped if the connection is down or the buffer
@@ -137,6 +135,10 @@ class GmqttTransport(Transport):
             pass  # the peer does not read, so the buffered messages are lost
         finally:
             await link.abort()
+
+    async def _abort(self) -> None:
+        if self._link is not None:
+            await self._link.abort()
 
     def _lost(self, reason: str) -> None:
         for answer in self._client.awaited.values() if self._client is not None else ():
@@ -180,6 +182,16 @@ class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
         """Disable gmqtt's automatic reconnection, as the ``Transport`` interface requires."""
 
 
+class _Connection(MQTTConnection):  # type: ignore[misc]  # gmqtt ships no types
+    """A gmqtt connection that is aborted when its keep-alive expires."""
+
+    async def close(self) -> None:
+        """Abort the connection. gmqtt's version waits for a stalled broker to drain the write buffer."""
+        if self._protocol.lost is None:
+            silent = time.monotonic() - self._last_data_in >= 2 * self.keepalive
+            self._protocol._break("keep-alive timeout" if silent else "the client closed the connection")
+
+
 class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
     """The asyncio protocol for one MQTT connection.
 
@@ -216,7 +228,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._transport = transport
         if (sock := transport.get_extra_info("socket")) is not None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        MQTTConnection(transport, self, True, KEEPALIVE, self._client._package_handler, _QUIET)
+        _Connection(transport, self, True, KEEPALIVE, self._client._package_handler, _QUIET)
 
     def data_received(self, data: bytes) -> None:
         self._connection._last_data_in = time.monotonic()

@@ -163,6 +163,8 @@ class Transport(abc.ABC):
     """
 
     dropped: int = 0  # publishes refused because the write buffer was full or the connection gone
+    # The most topic filters in one SUBSCRIBE packet, or None for no limit. AWS IoT Core accepts eight.
+    _filters_per_packet: int | None = 8
 
     def __init__(
         self,
@@ -210,3 +212,7 @@ class Transport(abc.ABC):
 
         Safe to call twice and on a connection that was never opened or is already lost.
         """
+
+    async def _abort(self) -> None:
+        """Break the connection without DISCONNECT, so that the broker publishes the last will."""
+        raise NotImplementedError

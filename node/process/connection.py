@@ -23,6 +23,8 @@ RETRY = (0.05, 1.0)
 PATIENCE = (5.0, 40.0)
 # The timeout, in seconds, for subscribing to topics again in order to fetch their retained messages.
 ASK_TIMEOUT = 1.0
+# A connection is unstable after this many losses in a row, each within this many seconds of reconnecting.
+_UNSTABLE_LOSSES, _STABLE_SECONDS = 3, 10.0
 
 
 class Gate(asyncio.Semaphore):
@@ -70,6 +72,13 @@ class Connection:
         self._on_message, self._make_transport = on_message, make
         self._transport: Transport | None = None
         self._asking: set[asyncio.Task[None]] = set()
+        self._batched = True  # whether subscriptions are split into small packets
+        self._sizes: dict[str, int] = {}  # topic -> the largest payload published on it, in bytes
+        self._recent_losses = 0
+
+    @property
+    def _unstable(self) -> bool:
+        return self._recent_losses >= _UNSTABLE_LOSSES
 
     @property
     def is_open(self) -> bool:
@@ -79,6 +88,8 @@ class Connection:
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Publish a message, or drop it if the connection is down."""
         if self._transport is not None:
+            if len(payload) > self._sizes.get(topic, 0):
+                self._sizes[topic] = len(payload)
             self._transport.publish(topic, payload, retain=retain)
 
     async def keep(
@@ -89,6 +100,7 @@ class Connection:
         patient: bool = False,
         on_loss: OnLost = lambda reason: None,
         gate: Gate | None = None,
+        on_unstable: OnLost = lambda text: None,
     ) -> None:
         """Connect, subscribe and call ``on_open``, and repeat this whenever the connection is lost.
 
@@ -98,6 +110,8 @@ class Connection:
             patient: whether to retry if the first attempt fails.
             on_loss: called with the reason whenever an open connection is lost.
             gate: a limit on concurrent attempts that is shared with other connections, or None.
+            on_unstable: called once per series of quick losses, with a description that includes the size of
+                the largest message sent.
         Raises:
             BrokerError: if the first attempt fails (unless ``patient``), or the broker refuses the client.
         """
@@ -130,6 +144,10 @@ class Connection:
                 self.losses += 1
                 self._transport = None
                 on_loss(reason)
+                stable = time.monotonic() - since > _STABLE_SECONDS
+                self._recent_losses = 1 if stable else self._recent_losses + 1
+                if self._recent_losses == _UNSTABLE_LOSSES:
+                    on_unstable(self._describe_losses(reason))
                 await transport.close()
                 # Keep backing off if the connection was short-lived.
                 pause = RETRY[0] if time.monotonic() - since > RETRY[1] else min(2.0 * pause, RETRY[1])
@@ -163,6 +181,13 @@ class Connection:
             await self._transport.close()
             self._transport = None
 
+    def _describe_losses(self, reason: str) -> str:
+        text = f"connection lost {self._recent_losses} times in a row ({reason})"
+        if self._sizes:
+            size, topic = max((size, topic) for topic, size in self._sizes.items())
+            text += f"; the largest message sent had {size:,} bytes, on {topic}"
+        return text
+
     def _make(self, attempt: int, lost: asyncio.Future[str]) -> Transport:
         # Some brokers refuse a client id for a moment after its connection broke.
         name = f"{self._client_id}-{attempt}" if attempt else self._client_id
@@ -172,4 +197,7 @@ class Connection:
                 lost.set_result(reason)
 
         address = self._address.turn(attempt)
-        return self._make_transport(self._client, address, name, self._on_message, on_lost, self.will)
+        transport = self._make_transport(self._client, address, name, self._on_message, on_lost, self.will)
+        if not self._batched:
+            transport._filters_per_packet = None
+        return transport

@@ -10,9 +10,9 @@ from dataclasses import replace
 import pytest
 
 from tests.broker.conftest import RUN, WAIT, Wire, fake_server, nobody
+from tests.broker.limited import LimitedBroker
 from vicinal.broker import topics
 from vicinal.broker.codec import AGAIN_LIMIT, SIZE_LIMIT
-from vicinal.broker.gmqtt_client import GmqttTransport
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import (
     TURN,
@@ -23,6 +23,7 @@ from vicinal.broker.transport import (
     NotPermitted,
     Will,
 )
+from vicinal.node.process.connection import Connection
 
 pytestmark = pytest.mark.broker
 
@@ -253,11 +254,56 @@ async def test_server_that_refuses(make, then):
             await make(address).transport.open()
 
 
-async def test_a_broker_that_is_not_ready_yet_may_be_asked_again():
-    async with fake_server(b"\x20\x02\x00\x03", "close") as address:
+@pytest.mark.parametrize("code", [1, 2, 3, 4, 5])
+async def test_only_an_unavailable_server_is_a_transient_refusal(make, code):
+    async with fake_server(bytes([0x20, 2, 0, code]), "close") as address:
         with pytest.raises(BrokerRefused) as caught:
-            await GmqttTransport(address, "x", lambda topic, payload: None).open()
-        assert caught.value.transient
+            await make(address).transport.open(WAIT)
+        assert caught.value.transient == (code == 3)
+
+
+async def test_a_refused_reconnection_is_retried(library):
+    async with LimitedBroker() as limited, asyncio.timeout(WAIT), asyncio.TaskGroup() as tasks:
+        opened = asyncio.Semaphore(0)
+        connection = Connection(library, limited.address, "x", lambda topic, payload: None)
+        keeping = tasks.create_task(connection.keep([SAY_A], opened.release))
+        await opened.acquire()
+        limited.unavailable = 2
+        limited.disconnect_all()
+        await opened.acquire()
+        assert (limited.unavailable, connection.losses) == (0, 1)
+        keeping.cancel()
+        await connection.close()
+
+
+async def test_a_stalled_broker_is_reported_despite_a_full_write_buffer(make, library, monkeypatch):
+    monkeypatch.setattr(f"broker.{library}_client.KEEPALIVE", 1)
+    async with fake_server(CONNACK, then="deaf") as address:
+        client = make(address)
+        await client.transport.open(WAIT)
+        for _ in range(7):
+            client.transport.publish(SAY_A, bytes(1 << 20))
+        await client.until(lambda: client.lost)
+        (reason,) = client.lost
+        assert "keep alive" in reason.lower().replace("-", " ")
+
+
+@pytest.mark.parametrize("count", [8, 9, 301])
+async def test_subscriptions_fit_a_limit_of_eight_filters_per_packet(make, count):
+    names = [f"t/{k}" for k in range(count)]
+    async with LimitedBroker(filters=8) as limited:
+        client = make(limited.address)
+        await client.transport.open(WAIT)
+        await client.transport.subscribe(names, WAIT)
+        assert list(limited.clients.values()) == [set(names)]
+
+
+async def test_a_connection_lost_while_subscribing_is_reported_before_the_timeout(make):
+    async with LimitedBroker(filters=0) as limited, asyncio.timeout(WAIT):
+        client = make(limited.address)
+        await client.transport.open(WAIT)
+        with pytest.raises(BrokerUnreachable, match="connection lost"):
+            await client.transport.subscribe([SAY_A], 10 * WAIT)
 
 
 async def test_unanswered_subscription(make):

@@ -1,0 +1,181 @@
+"""Test a broker's features and limits by using them, since MQTT 3.1.1 offers no way to ask."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import secrets
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Self
+
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, Will
+
+if TYPE_CHECKING:
+    from vicinal.broker.mqtt import Client
+    from vicinal.broker.transport import Address
+
+# The number of concurrent connection attempts.
+AT_ONCE = 16
+# Seconds to wait for a large message after a later one has arrived, because some brokers reorder messages.
+REORDERING = 0.1
+
+
+class _Session:
+    """One test connection, which records the payloads that it receives."""
+
+    def __init__(self, probe: BrokerProbe, will: Will | None = None) -> None:
+        self.lost = False
+        self._timeout, self._received, self._changed = probe.timeout, set[bytes](), asyncio.Event()
+        name = f"runner-{secrets.token_hex(8)}"
+        self.transport = make_transport(probe.client, probe.address, name, self._receive, self._lose, will)
+
+    async def __aenter__(self) -> Self:
+        await self.transport.open(self._timeout)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.transport.close()
+
+    def _receive(self, topic: str, payload: bytes) -> None:
+        self._received.add(payload)
+        self._changed.set()
+
+    def _lose(self, reason: str) -> None:
+        self.lost = True
+        self._changed.set()
+
+    async def receives(self, payload: bytes, timeout: float | None = None) -> bool:
+        """Return whether the payload arrives before the timeout and before the connection is lost."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout or self._timeout):
+                while payload not in self._received and not self.lost:
+                    self._changed.clear()
+                    await self._changed.wait()
+        return payload in self._received
+
+
+@dataclass(frozen=True, slots=True)
+class BrokerProbe:
+    """Tests of one broker. They publish only on ``topic``, and wait ``timeout`` seconds for each answer.
+
+    Every test raises ``BrokerError`` if the broker cannot be reached.
+    """
+
+    address: Address
+    client: Client
+    topic: str
+    timeout: float
+
+    async def delivers(self) -> bool:
+        """Return whether a small message reaches a subscriber."""
+        async with _Session(self) as session:
+            await session.transport.subscribe([self.topic], self.timeout)
+            session.transport.publish(self.topic, b"?")
+            return await session.receives(b"?")
+
+    async def retains(self) -> bool:
+        """Return whether a retained message reaches a later subscriber.
+
+        Raises:
+            BrokerRefused: if the broker disconnects the publisher.
+        """
+        async with _Session(self) as session:
+            await session.transport.subscribe([self.topic], self.timeout)
+            session.transport.publish(self.topic, b"retained", retain=True)
+            if not await session.receives(b"retained") and session.lost:
+                raise BrokerRefused(
+                    f"{self.address}: disconnects a client that publishes a retained message; allow retained "
+                    "messages (Mosquitto: retain_available true)"
+                )
+        return await self._take_retained(b"retained")
+
+    async def publishes_wills(self) -> bool:
+        """Return whether the last will of a broken connection reaches a later subscriber.
+
+        Raises:
+            BrokerRefused: if the broker refuses a connection that has a last will.
+        """
+        await self.leave_will()
+        return await self._take_retained(b"will")
+
+    async def leave_will(self) -> None:
+        """Connect with a last will and break the connection. Raise ``BrokerRefused`` if that is refused."""
+        try:
+            async with _Session(self, Will(self.topic, b"will")) as session:
+                await session.transport._abort()
+        except BrokerError:
+            async with _Session(self):  # if this fails too, the will was not the cause
+                raise BrokerRefused(
+                    f"{self.address}: refuses a connection that has a retained last will; allow last wills "
+                    f"on topics such as {self.topic}"
+                ) from None
+
+    async def _take_retained(self, payload: bytes) -> bool:
+        """Return whether a new subscriber receives this payload, and delete the retained message."""
+        async with _Session(self) as session:
+            try:
+                await session.transport.subscribe([self.topic], self.timeout)
+                return await session.receives(payload)
+            finally:
+                session.transport.publish(self.topic, b"", retain=True)
+
+    async def find_size_limit(self, size: int) -> int | None:
+        """Return the largest payload in bytes that the broker delivers, or None if it delivers ``size``."""
+        if await self._delivers_size(size):
+            return None
+        low, high = 0, size
+        while high - low > 1:
+            middle = (low + high) // 2
+            low, high = (middle, high) if await self._delivers_size(middle) else (low, middle)
+        if not low:
+            raise BrokerUnreachable(f"{self.address}: delivers no messages on {self.topic}")
+        # Repeat the first test, so that a message lost by chance is not mistaken for a limit.
+        return None if await self._delivers_size(size) else low
+
+    async def _delivers_size(self, size: int) -> bool:
+        async with _Session(self) as session:
+            await session.transport.subscribe([self.topic], self.timeout)
+            # Follow the message with a marker, which reveals a silent drop without waiting for the timeout.
+            session.transport.publish(self.topic, bytes(size))
+            session.transport.publish(self.topic, b"?")
+            if not await session.receives(b"?") and not session.lost:
+                raise BrokerUnreachable(
+                    f"{self.address}: no answer within {self.timeout:g} s to a message of {size:,} bytes"
+                )
+            return await session.receives(bytes(size), REORDERING)
+
+    async def find_connection_limit(self, count: int) -> int | None:
+        """Return how many simultaneous connections the broker accepts, if that is fewer than ``count``.
+
+        Return None if it accepts all of them, or all that can be opened within the timeout.
+        """
+        sessions: list[_Session] = []
+
+        async def connect() -> bool:
+            try:
+                sessions.append(await _Session(self).__aenter__())
+            except BrokerError:
+                return False
+            return True
+
+        deadline = time.monotonic() + self.timeout
+        try:
+            while (missing := count - len(sessions)) and time.monotonic() < deadline:
+                async with asyncio.TaskGroup() as group:
+                    attempts = [group.create_task(connect()) for _ in range(min(AT_ONCE, missing))]
+                # Retry with a single connection, in case the broker only rejected the burst.
+                if not all(attempt.result() for attempt in attempts) and not await connect():
+                    return len(sessions)
+            return None
+        finally:
+            await asyncio.gather(*(session.transport.close() for session in sessions))
+
+
+def describe_size_limit(address: Address, size: int, limit: int) -> str:
+    """Return the error message for a broker that delivers only payloads of up to ``limit`` bytes."""
+    return (
+        f"{address}: does not deliver a message of {size:,} bytes, only up to {limit:,}; raise the broker's "
+        "limit (Mosquitto: max_packet_size, message_size_limit) or use the embedded broker"
+    )

@@ -1,0 +1,117 @@
+"""A minimal MQTT 3.1.1 broker with the restrictions that hosted brokers have."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from dataclasses import dataclass
+
+from paho.mqtt.client import topic_matches_sub
+
+from vicinal.broker.gmqtt_client import _publish_head
+from vicinal.broker.packets import Splitter, _body, _text
+from vicinal.broker.transport import Address
+
+
+@dataclass
+class LimitedBroker:
+    """A QoS 0 broker on a free loopback port.
+
+    ``retain``, ``wills`` and ``oversized`` say how to treat such a packet: "accept", "ignore" or "close".
+    The next ``unavailable`` connections are answered with CONNACK 3.
+    """
+
+    filters: float = math.inf
+    payload: float = math.inf
+    connections: float = math.inf
+    retain: str = "accept"
+    wills: str = "accept"
+    oversized: str = "close"
+    unavailable: int = 0
+
+    async def __aenter__(self):
+        self.clients, self.retained, self._tasks = {}, {}, []
+        self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
+        self.address = Address("127.0.0.1", self._server.sockets[0].getsockname()[1])
+        return self
+
+    async def __aexit__(self, *_):
+        self._server.close()
+        self.disconnect_all()
+        await asyncio.gather(*self._tasks)
+
+    def disconnect_all(self):
+        for writer in self.clients:
+            writer.transport.abort()
+
+    async def _serve(self, reader, writer):
+        self._tasks.append(asyncio.current_task())
+        self.clients[writer], splitter, will = set(), Splitter(), None
+        full = len(self.clients) > self.connections
+        with contextlib.suppress(ConnectionError):
+            while not full and (data := await reader.read(65536)):
+                for packet in splitter.feed(data):
+                    body = packet[_body(packet) :]
+                    match packet[0] >> 4:
+                        case 1:
+                            will = self._connect(writer, body)
+                        case 3:
+                            topic, end = _text(body, 0)
+                            self._publish(topic, body[end:], packet[0] & 1)
+                        case 8:
+                            self._subscribe(writer, body)
+                        case 12:
+                            writer.write(b"\xd0\x00")
+                        case 14:
+                            will = None
+        del self.clients[writer]
+        writer.close()
+        if will:
+            self._publish(*will, retain=True)
+
+    def _connect(self, writer, body):
+        if self.unavailable:
+            self.unavailable -= 1
+            writer.write(b"\x20\x02\x00\x03")
+            raise ConnectionError
+        will = None
+        if body[7] & 4 and _accepts(self.wills) and _accepts(self.retain):
+            topic, end = _text(body, _text(body, 10)[1])
+            will = topic, body[end + 2 : _text(body, end)[1]]
+        writer.write(b"\x20\x02\x00\x00")
+        return will
+
+    def _publish(self, topic, payload, retain):
+        if len(payload) > self.payload and not _accepts(self.oversized):
+            return
+        if retain and _accepts(self.retain):
+            self.retained[topic] = payload
+            if not payload:
+                del self.retained[topic]
+        for writer, filters in self.clients.items():
+            _deliver(writer, filters, topic, payload)
+
+    def _subscribe(self, writer, body):
+        filters, end = [], 1
+        while end + 1 < len(body):
+            name, end = _text(body, end + 1)
+            filters.append(name)
+        if len(filters) > self.filters:
+            raise ConnectionError
+        self.clients[writer].update(filters)
+        writer.write(bytes([0x90, 2 + len(filters)]) + body[:2] + bytes(len(filters)))
+        for topic, payload in self.retained.items():
+            _deliver(writer, filters, topic, payload)
+
+
+def _accepts(policy):
+    if policy == "close":
+        raise ConnectionError
+    return policy == "accept"
+
+
+def _deliver(writer, filters, topic, payload):
+    wildcards = (name for name in filters if "+" in name or "#" in name)
+    if not writer.is_closing() and (topic in filters or any(topic_matches_sub(w, topic) for w in wildcards)):
+        writer.write(_publish_head(topic, len(payload), False) + payload)
