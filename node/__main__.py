@@ -3,9 +3,10 @@ vicinal.node CONTROL [FD...]``.
 
 The server imports the agents' modules once. It then forks a host, in milliseconds, for each FD and for each
 host number and descriptor that arrive on the socket CONTROL. CONTROL may also carry objects with ``played``
-(modules to import) and ``files`` (limits on open files). The server reports each fork and exit there; all
-messages are JSON lines. When the runner closes CONTROL, the server terminates every host by process id. It
-never sees an agent's configuration, which the runner sends over the host's own socket.
+(modules to import), ``temporary`` (folders) and ``files`` (limits on open files). The server reports each
+fork and exit there; all messages are JSON lines. When the runner closes CONTROL or is killed, the server
+terminates every host by process id and removes the temporary folders. It never sees an agent's configuration,
+which the runner sends over the host's own socket.
 
 ``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node.process.standalone``.
 """
@@ -17,20 +18,22 @@ import gc
 import importlib
 import json
 import os
-import resource
 import select
+import shutil
 import signal
 import socket
 import sys
 import time
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import NEEDS_POSIX, is_posix
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 # Seconds that the agents' host processes get to shut down before they are killed.
 GRACE = 3.0
-_HANDLED = {signal.SIGTERM, signal.SIGCHLD}
+_HANDLED = {signal.SIGTERM, signal.SIGCHLD} if is_posix() else set()
 
 
 def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> int:
@@ -42,6 +45,8 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     """
     # Do the slow imports once, before the first fork.
     gc.disable()  # imports leave hardly any garbage
+    import resource
+
     from vicinal.broker.mqtt import module_of
     from vicinal.node.process import runner_line
 
@@ -54,6 +59,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     os.set_blocking(wake, False)
     os.set_blocking(waker, False)
     children: dict[int, int] = {}
+    temporary: list[str] = []
     waiting = dict(enumerate(host_fds))
 
     def fork(index: int) -> None:
@@ -84,12 +90,16 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
         if control.fileno() in ready:
             orders, fds = _asked(control)
             if not orders:
-                return _end(children, control)
+                code = _end(children, control)
+                for folder in temporary:
+                    shutil.rmtree(folder, ignore_errors=True)
+                return code
             waiting.update(zip([order for order in orders if isinstance(order, int)], fds, strict=True))
             for order in orders:
                 if isinstance(order, int):
                     fork(order)
                 else:
+                    temporary += order.get("temporary", ())
                     resource.setrlimit(resource.RLIMIT_NOFILE, order["files"])
                     _import(order["played"])
 
@@ -174,6 +184,9 @@ def _tell(control: socket.socket, message: dict[str, object]) -> None:
 
 
 if __name__ == "__main__":
+    if not is_posix():
+        sys.stderr.write(f"vicinal: running agents as processes {NEEDS_POSIX}\n")
+        sys.exit(2)
     if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
         if "--faults" in sys.argv:
             # With --faults, this process only supervises the agents' process, so it avoids importing the

@@ -23,6 +23,7 @@ from vicinal.broker.transport import Address, Will
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.pacing import pace_of
 from vicinal.node.driver.states import GONE, JOINING, LINGERING
+from vicinal.node.process._size_monitor import SizeMonitor
 from vicinal.node.process._stores import open_store
 from vicinal.node.process.connection import Connection, Gate
 from vicinal.node.process.players import HostedDriver, HostGroup, SingleAgent
@@ -76,6 +77,8 @@ class Host:
     - ``stores``, ``sync``: agent -> store directory, and whether to sync every log entry.
     - ``life``: the number of earlier starts of this host.
     - ``patient``: whether the broker may be unreachable at first.
+    - ``embedded``: whether the broker is known to be the embedded one.
+    - ``external``: the ``Address.place`` of an external broker whose size limit the host may test.
     - ``recorded``, ``unheard``: whether a recorder acknowledges telemetry, and whether it is still starting.
     - ``cut``, ``lossy``: the links that are cut, and whether message loss is injected.
     - ``crowd``: the run's load on the machine, as an equivalent number of agents in one process.
@@ -145,6 +148,8 @@ class Host:
                 self._fail(failed)
 
         connection = Connection(self._start["client"], address, access["client_id"], deliver)
+        # nats-server's work per SUBSCRIBE grows with the client's subscriptions, so send it a single packet.
+        connection._batched = not self._start.get("embedded")
         players: list[HostedDriver]
         if (together := self._start.get("party")) is not None:
             players = [self._party(together, parts, connection)]
@@ -207,8 +212,15 @@ class Host:
         for connection, switchboard, players in self._connections:
             joined = partial(_reconnected, players)
             patient = self._start.get("patient", False)
-            keeping = connection.keep(switchboard.topics(), joined, patient=patient, gate=self._gate)
+            unstable = partial(self._warn_unstable, players[0].driver.id)
+            keeping = connection.keep(
+                switchboard.topics(), joined, patient=patient, gate=self._gate, on_unstable=unstable
+            )
             tasks.append(asyncio.create_task(keeping, name=f"connection-{players[0].driver.id}"))
+        if self._start.get("external"):
+            monitor = SizeMonitor(self._start, partial(self._warn, "size"))
+            watching = monitor.watch([(connection, players) for connection, _, players in self._connections])
+            tasks.append(asyncio.create_task(watching, name="size-monitor"))
         try:
             await asyncio.wait({*tasks, self._failure}, return_when=asyncio.FIRST_COMPLETED)
             for ended in (self._failure, *tasks):
@@ -228,6 +240,13 @@ class Host:
                         continue
                     _publish(player, connection, time.monotonic(), last=True)
                 await connection.close()
+
+    def _warn(self, kind: str, text: str) -> None:
+        self._tell({"type": "warning", "kind": kind, "text": text})
+
+    def _warn_unstable(self, agent: str, text: str) -> None:
+        if not self._start.get("lossy"):  # injected faults break connections on purpose
+            self._warn("connection", f"agent {agent}: {text}")
 
     async def _until_listened(self) -> None:
         """Wait for the recorder to start, so that the telemetry before an early failure is recorded."""

@@ -2,8 +2,8 @@
 
 The control socket is the only source of the agents' configurations. It carries JSON lines. The runner sends
 ``start``, ``leave`` (agents that must leave permanently), ``cut`` (all links that are cut) and ``end`` (every
-agent has a result). The host sends ``progress``, ``result``, ``left``, ``failed`` and ``bye``. The process
-exits when the runner closes the socket. On SIGTERM all its agents leave permanently.
+agent has a result). The host sends ``progress``, ``result``, ``left``, ``warning``, ``failed`` and ``bye``.
+The process exits when the runner closes the socket. On SIGTERM all its agents leave permanently.
 """
 
 from __future__ import annotations

@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import topics
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
+from vicinal.node._build import describe_mismatch
 from vicinal.node.driver.pacing import pace_of
 from vicinal.node.process import report, runner_line
 from vicinal.node.process.host import Host
@@ -156,6 +157,9 @@ class Standalone:
             AgentError, BrokerError: the first thing that stopped an agent.
             BadPart: if the start message cannot be used.
         """
+        if mismatch := describe_mismatch(self._start.get("build")):
+            await self._tell_failure(BadPart(mismatch))
+            raise BadPart(mismatch)
         loop = asyncio.get_running_loop()
         for number in _ENDING:
             loop.add_signal_handler(number, self._stopped.set)
@@ -195,8 +199,10 @@ class Standalone:
 
     def _tell(self, message: dict[str, Any]) -> None:
         """Queue a finished agent's result for publishing on the broker. This callback receives the messages
-        that would normally go to the runner process, and ignores all but results.
+        that would normally go to the runner process, and ignores all but results and warnings.
         """
+        if message["type"] == "warning":
+            sys.stderr.write(f"warning: {message['text']}\n")
         if message["type"] != "result":
             return
         agent = message["agent"]

@@ -76,12 +76,15 @@ def _change(place: Path, agents: list[str], *, severed: bool) -> int:
 
 def _under_way(place: Path) -> Path:
     from vicinal.runner.show.page.command import newest
+    from vicinal.runner.show.page.scene import alive
 
     run = newest(place)
     if not (run / "meta.json").exists():
         raise UserError(f"{place}: contains no run; pass the directory of an active run with --run")
     if any((run / name).exists() for name in ("result.json", "failed.json")):
         raise UserError(f"{run}: has ended; links can be changed only in an active run")
+    if alive(run) is None:
+        raise UserError(f"{run}: its runner is not running; links can be changed only in an active run")
     return run
 
 

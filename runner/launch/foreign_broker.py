@@ -1,14 +1,16 @@
-"""Support for external brokers: a delivery test before the run and clean-up afterwards."""
+"""Support for external brokers: a test of their features before the run and clean-up afterwards."""
 
 from __future__ import annotations
 
-import asyncio
 import secrets
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
+from vicinal.broker._probe import BrokerProbe, describe_size_limit
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError
+from vicinal.runner.launch import open_files
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -20,30 +22,49 @@ if TYPE_CHECKING:
 PROBE_TIMEOUT = 5.0
 
 
-async def probe(address: Address, client: Any, run: str) -> None:
-    """Check that an external broker delivers a test message, since a denied publish fails silently.
+async def probe(
+    address: Address,
+    client: Any,
+    run: str,
+    *,
+    connections: int = 1,
+    message_bytes: int | None = None,
+    wills: bool = True,
+    warn: Warn = lambda text: None,
+) -> None:
+    """Check that an external broker offers what a run needs.
 
+    Args:
+        address, client, run: the broker, the client library and the run's id.
+        connections: the number of simultaneous connections that the run opens.
+        message_bytes: a payload size that the run needs, or None if it is unknown.
+        wills: whether the run's connections have last wills.
+        warn: called for a missing feature that matters only after a fault.
     Raises:
-        BrokerError: if it cannot be reached, refuses the credentials or delivers nothing.
+        BrokerError: if the broker cannot be reached or lacks something, which the text names.
     """
-    arrived = asyncio.Event()
-    topic = f"{run}/runner/probe"
-    transport = make_transport(
-        client, address, f"runner-{secrets.token_hex(8)}", lambda topic, payload: arrived.set()
-    )
-    await transport.open(PROBE_TIMEOUT)
-    try:
-        await transport.subscribe([topic])
-        transport.publish(topic, b"?")
-        async with asyncio.timeout(PROBE_TIMEOUT):
-            await arrived.wait()
-    except TimeoutError:
+    tests = BrokerProbe(address, client, f"{run}/runner/probe", PROBE_TIMEOUT)
+    if not await tests.delivers():
         raise BrokerError(
-            f"{address}: accepts connections but did not deliver a message on {topic} within "
+            f"{address}: accepts connections but did not deliver a message on {tests.topic} within "
             f"{PROBE_TIMEOUT:g} s; expected a user that may publish and subscribe under {run}/"
-        ) from None
-    finally:
-        await transport.close()
+        )
+    if not await tests.retains():
+        warn(f"{address}: does not keep retained messages; agents can miss a neighbour's failure or exit")
+        if wills:
+            await tests.leave_will()
+    elif wills and not await tests.publishes_wills():
+        warn(f"{address}: did not publish a last will; only heartbeats will reveal a crashed agent")
+    if message_bytes and (limit := await tests.find_size_limit(message_bytes)) is not None:
+        raise BrokerError(describe_size_limit(address, message_bytes, limit))
+    # Count connections with gmqtt, which needs only one file descriptor and no thread for each.
+    accepted = await replace(tests, client="gmqtt").find_connection_limit(open_files._reserve(connections))
+    if accepted is not None:
+        raise BrokerError(
+            f"{address}: accepted only {accepted:,} connections, and the run needs {connections:,}; raise "
+            "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
+            "--set broker.connections=host"
+        )
 
 
 async def clean_up(address: Address, client: Any, agents: Sequence[str], run: str, warn: Warn) -> None:

@@ -11,11 +11,12 @@ import asyncio
 import contextlib
 import json
 import os
-import resource
 import socket
 import subprocess
 import sys
 from typing import TYPE_CHECKING
+
+from vicinal.runner._platform import require_processes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -39,6 +40,7 @@ class ForkServer:
     """
 
     def __init__(self) -> None:
+        require_processes()
         # Hide the user's working directory from agents: it may contain scenario files with all private
         # utilities.
         environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
@@ -57,9 +59,12 @@ class ForkServer:
                 start_new_session=True,
             )
 
-    def prepare(self, played: Sequence[str]) -> None:
-        """Send the server the modules to preload and the current limit on open files."""
-        order = {"played": played, "files": resource.getrlimit(resource.RLIMIT_NOFILE)}
+    def prepare(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
+        """Send the server the modules to preload, the folders to remove at exit and the open file limit."""
+        import resource
+
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)
+        order = {"played": played, "temporary": temporary, "files": files}
         # Ignore a broken connection, because the task that reads this socket reports the fork server's exit.
         with contextlib.suppress(ConnectionError):
             self.control.sendall(json.dumps(order).encode() + b"\n")

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
-import tempfile
 import time
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -21,6 +19,8 @@ from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.judge.components import MembershipLog
 from vicinal.runner.launch import open_files
+from vicinal.runner.launch._recording import forward_receipts, start_recorder
+from vicinal.runner.launch._stores import create_stores
 from vicinal.runner.launch.cuts import Cuts, Links
 from vicinal.runner.launch.foreign_broker import clean_up, probe
 from vicinal.runner.launch.parties import BLOCK, parties_of
@@ -36,12 +36,11 @@ from vicinal.runner.record.events import Journal
 from vicinal.runner.record.recorder_process import RecorderProcess
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from vicinal.broker.transport import Address
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.runner.launch.faults import Chaos
-    from vicinal.runner.record.receipts import Mark
     from vicinal.topologies import LoadedScenario
 
 # Seconds without progress after which the run fails with an error that names the blocked agent.
@@ -74,6 +73,7 @@ class Settings:
         import_path: folders appended to the agents' module search path.
         roll: log in which agents that join late, leave or die are entered.
         block: ``module:function`` that takes (parts, protocol) and steps the agents of a host group.
+        message_bytes: a payload size that an external broker must deliver, or None if it is unknown.
     """
 
     hosts: int | None
@@ -87,6 +87,7 @@ class Settings:
     import_path: tuple[str, ...] = ()
     roll: MembershipLog = field(default_factory=MembershipLog)
     block: str = BLOCK
+    message_bytes: int | None = None
 
 
 async def run_processes(
@@ -111,16 +112,23 @@ async def run_processes(
     known = settings.word is not None or settings.protocol == PROTOCOL
     parties = parties_of(loaded, parts, shares, settings.word, settings.block) if shared and known else None
     grants = grants_of(run, parts, shares, shared, parties)
+    if settings.broker is not None:
+        try:
+            await probe(
+                settings.broker,
+                spec.client,
+                run,
+                connections=len(shares if shared else loaded.agents) + bool(loaded.spec.record.every),
+                message_bytes=settings.message_bytes,
+                wills=not shared or parties is not None or min(map(len, shares)) == 1,
+                warn=settings.warn,
+            )
+        except BrokerError as error:
+            raise UserError(str(error)) from None
     async with AsyncExitStack() as stack:
-        stores = _stores(stack, loaded)
+        stores = create_stores(stack, loaded)
         journal = Journal(settings.directory, settings.warn)
         chaos = _chaos(loaded, settings, shares, stores, journal)
-        if settings.broker is not None:
-            try:
-                # Test the broker before starting any agent process.
-                await probe(settings.broker, spec.client, run)
-            except BrokerError as error:
-                raise UserError(str(error)) from None
         goes_on = loaded.spec.recovery.on_down == "continue"
         launched = LaunchState(shares, settings.watch, settings.warn, settings.roll, goes_on)
         hosts = Hosts(
@@ -129,6 +137,7 @@ async def run_processes(
             launched.ended,
             lambda reason: launched.fail(RunFailed(reason)),
             [*_played(settings.protocol, next(iter(parts.values()))), module_of(spec.client)],
+            sorted({str(store.parent.absolute()) for store in stores.values()}),
         )
         stack.push_async_callback(hosts.close)
         # Start the fork server in the background, so that it imports its modules while the broker starts.
@@ -159,11 +168,13 @@ async def run_processes(
                 "patient": own,
             }
             scribe = RecorderProcess(
-                config, settings.warn, restart=loaded.spec.recovery.restart, **_receipts(hosts, shares)
+                config, settings.warn, restart=loaded.spec.recovery.restart, **forward_receipts(hosts, shares)
             )
             stack.push_async_callback(scribe.stop)
             # Do not wait for the recorder: agents retransmit their telemetry once it has subscribed.
-            recording = asyncio.create_task(_record(scribe, launched), name="recorder-start")
+            recording = asyncio.create_task(
+                start_recorder(scribe, launched, HEAD_START), name="recorder-start"
+            )
             stack.push_async_callback(_call_off, recording)
 
         def tell_all(links: Links) -> None:
@@ -199,6 +210,8 @@ async def run_processes(
                 **message,
                 **({"party": parties[host].start} if parties is not None else {}),
                 "life": life,
+                "embedded": own,
+                "external": None if own else address.place(),
                 "released": launched.outcome.done(),
                 "crowd": PROCESS * len(shares),
                 "lossy": chaos is not None,
@@ -247,14 +260,6 @@ async def run_processes(
     reports = {agent: {**report, **launched.lives.total(agent)} for agent, report in launched.reports.items()}
     settings.roll.accounts = {agent: launched.lives.total(agent) for agent in sorted(settings.roll.gone)}
     return reports, seconds, launched_at
-
-
-async def _record(scribe: RecorderProcess, launched: LaunchState) -> None:
-    """Start the recorder after the agents, so that its imports do not slow down their start."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(HEAD_START):
-            await launched.all_heard.wait()
-    await scribe.start()
 
 
 async def _call_off(task: asyncio.Task[Any]) -> None:
@@ -327,32 +332,6 @@ async def _broker(
     return broker.address, True
 
 
-def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callable[..., None]]:
-    """Return callbacks that forward the recorder's status to the agent processes. The agents learn which
-    telemetry has been saved, and when the recorder starts or stops listening.
-
-    Pass the callbacks to ``RecorderProcess``.
-    """
-    host_of = {agent: host for host, share in enumerate(shares) for agent in share}
-
-    def recorded(marks: Sequence[Mark]) -> None:
-        by_host: dict[int, list[Mark]] = {}
-        for mark in marks:
-            by_host.setdefault(host_of[mark[0]], []).append(mark)
-        for host, own in by_host.items():
-            hosts.send(host, {"type": "recorded", "marks": own}, if_room=True)
-
-    def to_all(message: Message) -> None:
-        for host in range(len(shares)):
-            hosts.send(host, message)
-
-    return {
-        "recorded": recorded,
-        "again": partial(to_all, {"type": "recorder", "state": "listening"}),
-        "over": partial(to_all, {"type": "recorder", "state": "over"}),
-    }
-
-
 def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
     """Fail the run if a background task ended with an exception."""
     if not task.cancelled() and (error := task.exception()) is not None:
@@ -382,28 +361,6 @@ def _chaos(
     from vicinal.runner.launch.faults import Chaos
 
     return Chaos(loaded, settings.broker is None, shares, stores, settings.warn, journal.fault)
-
-
-def _stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Path]:
-    """Create a temporary directory (store) in which each agent saves its state for crash recovery, and return
-    the paths by agent. Return {} if ``recovery.durable`` is "none".
-
-    Stores are kept outside the run directory, because an agent that knew that path could read the files with
-    all private utilities. They are deleted when the run ends.
-    """
-    if loaded.spec.recovery.durable == "none":
-        return {}
-    stores = {}
-    for agent in loaded.agents:
-        try:
-            stores[agent] = Path(tempfile.mkdtemp(prefix="vicinal-store-"))
-        except OSError as error:
-            raise UserError(
-                f"recovery.durable: no store can be made for agent {agent}: {error.strerror or error}; "
-                "expected a folder for temporary files (TMPDIR) that can be written"
-            ) from None
-        stack.callback(shutil.rmtree, stores[agent], ignore_errors=True)
-    return stores
 
 
 def _played(protocol: str, part: AgentConfig) -> list[str]:

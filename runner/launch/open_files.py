@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import resource
+import os
 
+from vicinal.runner._platform import require_processes
 from vicinal.runner.errors import UserError
 
 # The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
@@ -21,6 +22,8 @@ def needed(connections: int, processes: int) -> int:
 
 def enough(limit: int, wanted: int) -> bool:
     """Return whether ``limit`` allows ``wanted`` open files."""
+    import resource
+
     return limit == resource.RLIM_INFINITY or limit >= wanted
 
 
@@ -31,6 +34,9 @@ def allow(connections: int, processes: int) -> None:
     Raises:
         UserError: if the hard limit is too low.
     """
+    require_processes()
+    import resource
+
     wanted = needed(connections, processes)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if enough(soft, wanted):
@@ -41,3 +47,16 @@ def allow(connections: int, processes: int) -> None:
             f'hard limit is {hard:,}; use fewer processes: --hosts 2, with broker.connections = "host"'
         )
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def _reserve(count: int) -> int:
+    """Raise the soft limit for up to ``count`` more open files, and return how many of them fit."""
+    require_processes()
+    import resource
+
+    used = len(os.listdir("/dev/fd"))
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if not enough(hard, used + count + _SPARE):
+        count = hard - used - _SPARE
+    allow(used + count, 0)
+    return max(0, count)

@@ -41,6 +41,7 @@ class Hosts:
         on_end: called with (host, exit code) when a host exits. The code is negative for a signal.
         on_lost: called with a reason if the fork server exits unexpectedly.
         played: modules that the fork server preloads for the agents.
+        temporary: folders that the fork server removes when it exits, even if the runner was killed.
 
     Attributes:
         pids: host -> process id, for running hosts.
@@ -54,10 +55,11 @@ class Hosts:
         on_end: Callable[[int, int], None],
         on_lost: Callable[[str], None],
         played: Sequence[str] = (),
+        temporary: Sequence[str] = (),
     ) -> None:
         self.pids: dict[int, int] = {}
         self.all_forked = asyncio.Event()
-        self._count, self._played = count, played
+        self._count, self._played, self._temporary = count, played, temporary
         self._on_message, self._on_end, self._on_lost = on_message, on_end, on_lost
         self._server: fork_server.ForkServer | None = None
         self._writers: list[asyncio.StreamWriter] = []
@@ -69,7 +71,7 @@ class Hosts:
         send its configuration.
         """
         self._server = fork_server.take()
-        self._server.prepare(self._played)
+        self._server.prepare(self._played, self._temporary)
         # Give asyncio a duplicate of the fork server's socket. The original is still needed for passing file
         # descriptors, which asyncio streams cannot do.
         for index, mine in enumerate([self._server.control.dup(), *self._server.lines(self._count)]):

@@ -87,6 +87,7 @@ class LaunchState:
     storms: RestartStormDetector = field(init=False)
     all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _heard: set[int] = field(init=False, default_factory=set)
+    _warned: set[str] = field(init=False, default_factory=set)
 
     def __post_init__(self) -> None:
         self.storms = RestartStormDetector(self.warn)
@@ -132,6 +133,10 @@ class LaunchState:
                 names = ", ".join(message["agents"][:5]) + (" ..." if len(message["agents"]) > 5 else "")
                 text = message["error"] if message["named"] else f"agent {names}: {message['error']}"
                 self.fail(RunFailed(f"{text} [{message['kind']}]"))
+            case "warning" if message["kind"] not in self._warned:
+                # A broker's problem affects many agents alike, so show only the first warning of each kind.
+                self._warned.add(message["kind"])
+                self.warn(message["text"])
             case "bye":
                 self._left(host)
 

@@ -19,6 +19,7 @@ from tests.processes.live import Live, outcome
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.runner import RunFailed, run_async
+from vicinal.runner.commands import cli
 from vicinal.runner.launch import launch
 from vicinal.runner.launch.launch import Settings, run_processes
 from vicinal.runner.record import parquet as record
@@ -113,6 +114,21 @@ def test_killed_runner_takes_everything_with_it(endless):
     assert command.wait().code == -signal.SIGKILL
     assert_all_end(command)
     assert_readable(out)
+
+
+def test_killed_runner_leaves_no_stores_and_its_links_cannot_be_cut(vicinal, tmp_path, monkeypatch, capsys):
+    out, temporary = tmp_path / "run", tmp_path / "temporary"
+    temporary.mkdir()
+    monkeypatch.setenv("TMPDIR", str(temporary))
+    durable = "--set=recovery.durable=snapshot"
+    command = vicinal.start("run", "star-9", "--quiet", "--hosts=2", durable, "--out", out, *ENDLESS)
+    command.until(lambda: list(temporary.glob("vicinal-store-*/*/*")), "an agent has saved its state")
+    os.kill(command.pid, signal.SIGKILL)
+    command.wait()
+    assert_all_end(command)
+    assert list(temporary.iterdir()) == []
+    assert cli.main(["cut", "a00", "a01", "--run", str(out)]) == 2
+    assert "its runner is not running" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("role", ["guard", "fork-server", "host", "recorder"])

@@ -47,8 +47,8 @@ async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tm
         before.update(contents())
         return made
 
-    real = launch._stores
-    monkeypatch.setattr(launch, "_stores", stores)
+    real = launch.create_stores
+    monkeypatch.setattr(launch, "create_stores", stores)
     kill = events({"kind": "crash", "at": 30, "agents": ["a03"], "down": 0.1})
     async with Live("ring-12", *PLAIN, *BACK, SLOWLY, kill, out=tmp_path / "run") as live:
         await live.until(lambda: any("another run" in text for text in live.warnings), "the warning")
@@ -93,7 +93,7 @@ async def test_agents_without_room_on_the_disk_say_so_and_the_result_is_the_same
 
 async def test_folder_for_stores_that_cannot_be_written_is_the_users_to_mend(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "absent"))
-    with pytest.raises(UserError, match=r"recovery\.durable: no store .* agent a00: No such file .*TMPDIR"):
+    with pytest.raises(UserError, match=r"recovery\.durable: no store .* the agents: No such file .*TMPDIR"):
         await run_async("ring-12", overrides=BACK, plot=False, out=tmp_path / "run")
     assert not (tmp_path / "run").exists()
 

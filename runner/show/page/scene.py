@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import platform
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
+from vicinal.broker._platform import is_running
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge import result as results
 from vicinal.runner.record import directory
@@ -192,13 +192,8 @@ def alive(run_dir: Path) -> dict[str, Any] | None:
         live: dict[str, Any] = json.loads((run_dir / directory.LIVE).read_bytes())
     except (FileNotFoundError, ValueError):
         return None
-    if live.get("host") == platform.node():
-        try:
-            os.kill(int(live["pid"]), 0)
-        except ProcessLookupError:
-            return None
-        except PermissionError:
-            pass  # the process exists but belongs to another user
+    if live.get("host") == platform.node() and not is_running(int(live["pid"])):
+        return None
     return live
 
 

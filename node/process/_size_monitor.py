@@ -1,0 +1,89 @@
+"""Detect messages that exceed an external broker's size limit.
+
+A broker either disconnects the sender of such a message or drops it silently, and gives no reason. After
+repeated disconnections or a stall, the monitor therefore sends a test message of the same size.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections import deque
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import topics
+from vicinal.broker._probe import BrokerProbe, describe_size_limit
+from vicinal.broker.transport import Address, BrokerError
+from vicinal.node.driver.states import GONE, LINGERING
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.node.process.connection import Connection
+    from vicinal.node.process.players import HostedDriver
+
+# Seconds between checks.
+INTERVAL = 1.0
+# An agent is stalled if it completes no round during this many checks.
+STALLED = 3
+# Seconds to wait for the broker during a test, and before repeating an inconclusive test.
+TIMEOUT = 10.0
+# A stall alone triggers no test for messages of up to this many bytes. Otherwise every process of a large,
+# slow run would open an extra connection.
+SMALL = 512
+
+
+class SizeMonitor:
+    """A monitor for the connections of one process.
+
+    Args:
+        start: the process's start message, whose ``external`` is the broker's address.
+        warn: called if the limit affects only the record, so that the run can continue.
+    """
+
+    def __init__(self, start: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+        login = start["shared"] or start["agents"][0]["access"]
+        address = Address.at(start["external"], login["user"], login["password"])
+        self._probe = BrokerProbe(address, start["client"], f"{start['run']}/", TIMEOUT)
+        self._warn = warn
+        self._delivered = 0  # the largest payload that passed a test
+        self._unrecorded: set[str] = set()  # telemetry topics that have caused a warning
+
+    async def watch(self, connections: Sequence[tuple[Connection, Sequence[HostedDriver]]]) -> None:
+        """Check the connections until cancelled. Raise ``AgentError`` if a size limit blocks the run."""
+        histories = [deque[int](maxlen=STALLED + 1) for _ in connections]
+        while True:
+            await asyncio.sleep(INTERVAL)
+            for (connection, players), rounds in zip(connections, histories, strict=True):
+                rounds.append(min(p.driver.round for p in players))
+                stalled = rounds.count(rounds[-1]) > STALLED
+                # Asynchronous agents advance without messages, so they never appear stalled.
+                if stalled or connection._unstable or players[0].driver.free:
+                    finished = all(p.driver.state in (LINGERING, GONE) for p in players)
+                    await self._check(connection, finished=finished)
+
+    async def _check(self, connection: Connection, *, finished: bool) -> None:
+        sent = [(size, topic) for topic, size in connection._sizes.items() if topic not in self._unrecorded]
+        size, topic = max(sent, default=(0, ""))
+        if size <= max(self._delivered, 0 if connection._unstable else SMALL):
+            return
+        # Test on an unused topic of the same length, because packet limits count the topic too.
+        probe = replace(self._probe, topic=(self._probe.topic + secrets.token_hex(len(topic)))[: len(topic)])
+        try:
+            limit = await probe.find_size_limit(size)
+        except BrokerError:
+            await asyncio.sleep(TIMEOUT)  # the broker is down, which says nothing about its limit
+            return
+        if limit is None:
+            self._delivered = size
+            return
+        source = topics.Topic.parse(topic)
+        text = f"agent {source.src}: {describe_size_limit(probe.address, size, limit)}"
+        if source.channel != topics.TELEMETRY:
+            raise AgentError(text)
+        if connection.losses and not finished:
+            raise AgentError(f"{text}; the message is telemetry, which record.every = 0 turns off")
+        self._unrecorded.update(name for _, name in sent if name.endswith(f"/{topics.TELEMETRY}"))
+        self._warn(f"the record will be incomplete: {text}")
