@@ -67,7 +67,16 @@ class Account:
         """Apply the terms of a new decision. They can lower the fallback share, but not raise it."""
         self._config = config
         if number >= config.first_decision:
-            self._limits.cap_fallback(number, config.fallback_of(self._ledger.member))
+            # After a restart, the member may already have pooled its former share in this decision.
+            first = number + 1 if number in self._limits.decided else number
+            self._limits.cap_fallback(first, config.fallback_of(self._ledger.member))
+        self._reschedule()
+
+    def recall(self, number: int) -> None:
+        """Schedule the stored limits around this decision again, in case the clocks were set back."""
+        numbers = [k for k in range(number - KEPT + 1, number + 1) if k not in self._limits.decided]
+        entries = filter(None, map(self._ledger.get, numbers))
+        self._limits.recalled = {entry.number: entry.limit for entry in entries if entry.id is not None}
         self._reschedule()
 
     def release_reserve(self, number: int) -> None:

@@ -105,8 +105,9 @@ class Ledger:
         """
         with self._translate_errors("written"), self._writer as database:
             # SQLite keeps writing to a deleted file, but a restarted member would not find those votes.
-            if self.path and self._file and not os.path.samestat(self.path.stat(), self._file):
-                raise OSError("the file was replaced; restart the agent")
+            path, opened = self.path, self._file
+            if path and opened and not (path.exists() and os.path.samestat(path.stat(), opened)):
+                raise OSError("the file was deleted or replaced; restart the agent")
             if decision is not None:
                 row = decision.number, decision.status, _encode(decision.as_dict())
                 if not database.execute(_UPSERT, row).rowcount:

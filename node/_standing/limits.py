@@ -35,11 +35,13 @@ class Limits:
         fallbacks: (first decision number, fallback share) for the latest changes, in ascending order.
         decided: decision number -> limit, in the order in which the decisions were made.
         blocked: the intervals whose limit is zero because a lost ledger may have held a vote on them.
+        recalled: the limits of older decisions whose intervals recur because the clock was set back.
     """
 
     fallbacks: list[tuple[int, Vector]]
     decided: dict[int, Vector] = field(default_factory=dict)
     blocked: list[int] = field(default_factory=list)
+    recalled: dict[int, Vector] = field(default_factory=dict)
 
     def fallback_at(self, number: int) -> Vector:
         """Return the fallback share in an interval."""
@@ -49,7 +51,7 @@ class Limits:
 
     def limit_of(self, number: int) -> Vector:
         """Return the limit in an interval."""
-        limit = self.decided.get(number) or self.fallback_at(number)
+        limit = self.decided.get(number) or self.recalled.get(number) or self.fallback_at(number)
         return (0.0,) * len(limit) if number in self.blocked else limit
 
     def set_limit(self, number: int, limit: Vector) -> None:
@@ -71,7 +73,7 @@ class Limits:
 
     def build_steps(self, interval: float, guard: float) -> Steps:
         """Return a schedule in which limits fall at the start of an interval and rise ``guard`` s later."""
-        numbers = {*self.decided, *self.blocked}
+        numbers = {*self.decided, *self.blocked, *self.recalled}
         numbers |= {number + 1 for number in numbers} | {first for first, _ in self.fallbacks[1:]}
         steps = [(0.0, self.fallbacks[0][1])]
         for number in sorted(numbers):

@@ -292,6 +292,7 @@ class Member:
         config, account, limits = self.config, self._account, self._account.state.limits
         try:
             existing = self.ledger.get(number)
+            account.recall(number)
         except LedgerError as error:
             self._set_problem("ledger", str(error))
             return None

@@ -1,4 +1,4 @@
-"""A standing network in virtual time: real members and ledgers, with a simulated broker, disks and devices."""
+"""A standing network in virtual time: real members and ledgers, and a simulated broker and devices."""
 
 from __future__ import annotations
 

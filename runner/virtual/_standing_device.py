@@ -32,19 +32,25 @@ class VirtualDevice:
         self._broker, self._clock, self._on_change = broker, clock, on_change
         self.schedule: Schedule | None = None
         self.limit: Vector = ()
+        self._timer = 0
 
     def receive(self, schedule: Schedule) -> str:
         """Adopt a schedule unless it is outdated. Return the id to acknowledge."""
         if self.schedule is None or schedule.revision > self.schedule.revision:
             self.schedule = schedule
-            self._follow(schedule, self._clock())
+            self.check_clock()
         return self.schedule.id
 
-    def _follow(self, schedule: Schedule, now: float) -> None:
-        if schedule is not self.schedule:
+    def check_clock(self) -> None:
+        """Apply the current limit and replace the timer. Call this after changing the device's clock."""
+        self._timer += 1
+        self._follow(self._timer, self._clock())
+
+    def _follow(self, timer: int, now: float) -> None:
+        if timer != self._timer or (schedule := self.schedule) is None:
             return
         if (limit := schedule.limit_at(now)) != self.limit:
             self.limit = limit
             self._on_change()
         if (change := schedule.next_change(now)) < math.inf:
-            self._broker.call_later(max(0.0, change - self._clock()), partial(self._follow, schedule, change))
+            self._broker.call_later(max(0.0, change - self._clock()), partial(self._follow, timer, change))

@@ -1,0 +1,65 @@
+"""Check the guarantees of a virtual standing network against all of its ledgers and devices."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.node._standing.decision import Decision
+    from vicinal.runner.virtual._standing import VirtualStandingNetwork
+
+
+class Audit:
+    """An observer of every decision that a network's members report.
+
+    Attributes:
+        reports: (member, decision) in the order of reporting.
+    """
+
+    def __init__(self, network: VirtualStandingNetwork) -> None:
+        self._network = network
+        self.reports: list[tuple[str, Decision]] = []
+        network.on_decision = lambda member, decision: self.reports.append((member, decision))
+
+    def list_confirmed(self) -> list[dict[str, Decision]]:
+        """Return member -> ledger entry for each decision that at least one member has confirmed."""
+        groups: dict[str | None, dict[str, Decision]] = defaultdict(dict)
+        for member, site in self._network.sites.items():
+            for decision in site.ledger.decisions():
+                groups[decision.id][member] = decision
+        return [group for group in groups.values() if any(d.status == "confirmed" for d in group.values())]
+
+    def find_violations(self) -> Iterator[str]:
+        """Describe each violation, starting with the name of the guarantee."""
+        network = self._network
+        for peak, capacity in zip(network.peak, network.config.capacity, strict=True):
+            if peak > capacity * (1 + 1e-12):
+                yield f"capacity: the limits summed to {peak} of {capacity}"
+        for group in self.list_confirmed():
+            yield from self._compare(list(group.values()))
+        final = set()
+        for member, decision in self.reports:
+            if (member, decision.number) in final:
+                yield f"finality: {member} reported {decision.number} again after confirming it"
+            if decision.status == "confirmed":
+                final.add((member, decision.number))
+                if network.sites[member].ledger.get(decision.number) != decision:
+                    yield f"finality: the ledger of {member} differs from its report of {decision.id}"
+
+    def _compare(self, entries: list[Decision]) -> Iterator[str]:
+        first, *others = [entry for entry in entries if entry.status == "confirmed"]
+        if len(entries) != first.members:
+            yield f"agreement: {first.id} is in {len(entries)} of {first.members} ledgers"
+        if any(entry.status == "fallback" for entry in entries):
+            yield f"agreement: {first.id} was both confirmed and rejected"
+        if any(entry.verdict != first.verdict for entry in others):
+            yield f"agreement: {first.id} has different verdicts"
+        balance = math.fsum(entry.payment or 0.0 for entry in entries)
+        # The tolerance is the price of one step of every resource.
+        price = max(sum(map(abs, entry.price)) for entry in entries)
+        if abs(balance) > price * self._network.config.step:
+            yield f"payments: those of {first.id} sum to {balance}"

@@ -1,0 +1,117 @@
+"""A small virtual standing network whose results can be computed by hand, and scripted faults for it."""
+
+from dataclasses import replace
+
+from benchmarks.standing_audit import Audit
+from vicinal.broker import codec
+from vicinal.node._standing.config import NetworkConfig
+from vicinal.node._standing.ledger import Ledger
+from vicinal.node._standing.pool import Bid, InputError, Pool, Proposal, Terms, Verdict
+from vicinal.node.protocol import Say
+from vicinal.runner.virtual._standing import VirtualStandingNetwork
+
+CONFIG = NetworkConfig(
+    name="street",
+    rules={},
+    neighbours={"a": ("b", "c"), "b": ("a", "c"), "c": ("a", "b")},
+    fallback=dict.fromkeys("abc", (6.0, 12.0)),
+    capacity=(18.0, 36.0),
+    interval=10.0,
+    guard=2.0,
+    grace=1.0,
+    step=0.5,
+    resources=("power", "water"),
+)
+
+
+class ProportionalPool(Pool):
+    """Divides each resource in proportion to the members' weights, at the price 1.
+
+    The input ``extra`` adds steps to the member's share of the last resource, like a faulty mechanism.
+    """
+
+    def __init__(self, weight):
+        self.weight = weight
+
+    def check_input(self, update):
+        values = {"weight": self.weight, "extra": 0, **update}
+        if len(values) != 2 or type(values["weight"]) is not int:
+            raise InputError(f"got {update}; expected a whole weight")
+        return values
+
+    def prepare(self, checked, occasion):
+        return ProportionalBid(checked, occasion.fallback)
+
+
+class ProportionalBid(Bid):
+    def __init__(self, values, fallback):
+        self.values, self.fallback = values, fallback
+        self.terms, self.fingerprint = Terms((values["weight"],)), repr(values)
+
+    def play(self, config, roll):
+        yield Say(kind="play")
+        share = [amount * self.values["weight"] / roll.totals.sums[0] for amount in roll.pool]
+        steps = [int(x / CONFIG.step) + k * self.values["extra"] for k, x in enumerate(share)]
+        return Proposal(tuple(steps), (1.0,) * len(share), sum(share) - sum(self.fallback))
+
+    def judge(self, roll, totals):
+        return Verdict()
+
+
+class Street(VirtualStandingNetwork):
+    """By default a sells, c buys, and the shares of power are 3, 6 and 9.
+
+    Time starts at 995. Decision 101 is made from time 1000 and applies from 1010.
+
+    Attributes:
+        delays: (sender, receiver) or (member, device topic) -> the delay of each delivered copy.
+    """
+
+    def __init__(self, config=CONFIG, weights=(1, 2, 3), start=995.0, **options):
+        pools = {name: ProportionalPool(w) for name, w in zip(config.neighbours, weights, strict=True)}
+        self.delays = {}
+        super().__init__(config, pools, start=start, fate=self.find_delays, **options)
+        self.audit = Audit(self)
+
+    def find_delays(self, rng, src, dst, topic, now):
+        return self.delays.get((src, topic if src == dst else dst), (0.01,))
+
+    def isolate(self, name):
+        for other in self.sites.keys() - {name}:
+            self.delays[name, other] = self.delays[other, name] = ()
+
+    def entry(self, name, number):
+        return self.sites[name].ledger.get(number)
+
+    def statuses(self, number):
+        return [entry.status if (entry := self.entry(name, number)) else None for name in self.sites]
+
+    def power(self):
+        return [site.device.limit[0] for site in self.sites.values()]
+
+    def reload_all(self, **changes):
+        for name, site in self.sites.items():
+            self.reload(name, replace(site.config, **changes))
+
+    def lose_ledger(self, name):
+        self.crash(name)
+        self.sites[name].ledger.close()
+        self.sites[name].ledger = Ledger.open(None, self.config, name)
+
+    def withhold_outcome(self, name):
+        """Drop all messages to a member from the last round of the vote on. Return the undo function."""
+        client, deliver = self.sites[name].client, self.sites[name].client.on_message
+        last_round = []
+
+        def filter_messages(topic, payload):
+            if topic.endswith("/say"):
+                message = codec.decode(payload)
+                if message.kind == "prepare":
+                    last_round.append(message.round + 4)
+                if last_round and message.round >= last_round[0]:
+                    client.on_message = lambda topic, payload: None
+                    return
+            deliver(topic, payload)
+
+        client.on_message = filter_messages
+        return lambda: setattr(client, "on_message", deliver)
