@@ -134,8 +134,10 @@ def disk_fills_up_during_the_vote(street):
 
 
 @needs(Account.__init__, "stored or ", "")
-def seller_restarts_after_the_vote(street):
-    street.call_at(1005, lambda: street.restart("a"))
+def seller_restarts_with_a_wrong_clock_after_the_vote(street):
+    street.run_until(1005)
+    street.sites["a"].jump = -900.0
+    street.restart("a")
 
 
 @needs(Member._enter, "existing and existing.id is not None", "False", "agreement")
@@ -197,6 +199,7 @@ def all_clocks_are_set_back(street):
     for site in street.sites.values():
         site.skew = -70.0
         site.device.check_clock()
+    street.peak = street.load  # the clocks differed while they were set one after another
     street.run(4)
 
 
