@@ -13,7 +13,11 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal._compat.results import RunResult as RunResult
+    from vicinal.node._standing.decision import Decision as Decision
+    from vicinal.node._standing.schedule import Schedule as Schedule
     from vicinal.runner._compare import compare as compare
+    from vicinal.runner._standing.api import StandingAgent as StandingAgent
+    from vicinal.runner._standing.api import join as join
     from vicinal.runner.api import open_run as open_run
     from vicinal.runner.api import run as run
     from vicinal.runner.api import run_async as run_async
@@ -31,6 +35,10 @@ if __name__ == "runner":
     stand_in(__name__)
 
 _HOME = {
+    "join": "vicinal.runner._standing.api",
+    "StandingAgent": "vicinal.runner._standing.api",
+    "Decision": "vicinal.node._standing.decision",
+    "Schedule": "vicinal.node._standing.schedule",
     "Result": "vicinal.runner.judge.result",
     "RunFailed": "vicinal.runner.errors",
     "RunResult": "vicinal._compat.results",
@@ -45,11 +53,15 @@ _HOME = {
 }
 
 __all__ = [
+    "Decision",
     "Result",
     "RunFailed",
     "RunResult",
+    "Schedule",
+    "StandingAgent",
     "UserError",
     "compare",
+    "join",
     "open_run",
     "plot",
     "plot_sweep",

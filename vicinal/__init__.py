@@ -15,11 +15,15 @@ from vicinal._compat.finder import install as _install_former_names
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.convex._models import program as program
+    from vicinal.runner import Decision as Decision
     from vicinal.runner import Result as Result
     from vicinal.runner import RunFailed as RunFailed
     from vicinal.runner import RunResult as RunResult
+    from vicinal.runner import Schedule as Schedule
+    from vicinal.runner import StandingAgent as StandingAgent
     from vicinal.runner import UserError as UserError
     from vicinal.runner import compare as compare
+    from vicinal.runner import join as join
     from vicinal.runner import open_run as open_run
     from vicinal.runner import plot as plot
     from vicinal.runner import plot_sweep as plot_sweep
@@ -36,11 +40,15 @@ _install_former_names()
 
 __version__ = "0.2.0"
 __all__ = [
+    "Decision",
     "Result",
     "RunFailed",
     "RunResult",
+    "Schedule",
+    "StandingAgent",
     "UserError",
     "compare",
+    "join",
     "open_run",
     "plot",
     "plot_sweep",

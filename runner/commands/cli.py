@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
 from vicinal.runner.commands import _decide, _export, _new, completion, cut, record, run, standard_streams
+from vicinal.runner.commands._standing import agent, ledger, network
 from vicinal.runner.commands.check import command as check
 from vicinal.runner.commands.compose import command as compose
 from vicinal.runner.commands.deploy import command as deploy
@@ -100,6 +101,9 @@ def _parser() -> argparse.ArgumentParser:
     _add(commands, "cut", "cut a link in a running network", cut, cut.cut)
     _add(commands, "heal", "restore one or all links that were cut", cut, cut.heal)
     _add(commands, "page", "show a run in a browser, live or replayed", page, _page)
+    _add(commands, "network", "set up and operate a network that stays up", network, network.main)
+    _add(commands, "agent", "run one owner's agent in such a network", agent, agent.main)
+    _add(commands, "ledger", "show and compare the agents' shares and payments", ledger, ledger.main)
 
     simulate = commands.add_parser(
         "simulate", help="test mechanisms under random faults", description=_SIMULATE

@@ -1,0 +1,71 @@
+"""Topics and broker permissions of a standing network, in which every agent has its own owner."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.broker import access
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+# The broker user of the person who admits and removes members.
+OPERATOR = "operator"
+
+
+class MemberTopics:
+    """The topics that connect one member's agent with its owner and with the network's operator."""
+
+    def __init__(self, network: str, member: str) -> None:
+        prefix = f"{network}/{member}"
+        self.set_input = f"{prefix}/input/set"
+        self.acknowledgement = f"{prefix}/schedule/ack"
+        self.input = f"{prefix}/input"
+        self.schedule = f"{prefix}/schedule"
+        self.decision = f"{prefix}/decision"
+        self.limit = f"{prefix}/limit"
+        self.problems = f"{prefix}/problems"
+        self.availability = f"{prefix}/availability"
+        # The fallback share in use. This is the only topic that the operator's user may read.
+        self.fallback = f"{prefix}/fallback"
+
+    @property
+    def from_owner(self) -> tuple[str, ...]:
+        """The topics on which the owner publishes."""
+        return self.set_input, self.acknowledgement
+
+    @property
+    def to_owner(self) -> tuple[str, ...]:
+        """The topics on which the agent publishes for its owner."""
+        return self.input, self.schedule, self.decision, self.limit, self.problems, self.availability
+
+
+def owner_user(member: str) -> str:
+    """Return the broker user name of a member's owner."""
+    return f"owner-{member}"
+
+
+def network_grants(
+    network: str, neighbours: Mapping[str, Sequence[str]], passwords: Mapping[str, str]
+) -> list[access.Grant]:
+    """Return the broker users of a standing network: the operator, and an agent and an owner per member.
+
+    Args:
+        network: the network's name.
+        neighbours: each member's neighbours.
+        passwords: the passwords of existing users. Other users get new random ones.
+    """
+    reports = tuple(MemberTopics(network, member).fallback for member in neighbours)
+    grants = [access.Grant(OPERATOR, access.new_password(), (), reports)]
+    for member, near in neighbours.items():
+        own, agent = MemberTopics(network, member), access.agent_grant(network, member, near, near)
+        grants += [
+            replace(
+                agent,
+                publish=(*agent.publish, *own.to_owner, own.fallback),
+                subscribe=(*agent.subscribe, *own.from_owner, own.availability),
+            ),
+            access.Grant(owner_user(member), access.new_password(), own.from_owner, own.to_owner),
+        ]
+    return [replace(grant, password=passwords.get(grant.user, grant.password)) for grant in grants]

@@ -1,0 +1,1 @@
+"""Run one member of a standing network over MQTT, on behalf of its owner."""

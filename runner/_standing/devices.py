@@ -1,0 +1,89 @@
+"""Pass schedules to an owner's devices, and collect their acknowledgements."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from typing import TYPE_CHECKING
+
+from vicinal.runner._standing.messages import parse_acknowledgement
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.node._standing.schedule import Schedule
+
+
+class Devices:
+    """A device behind a Python callback, a device on MQTT, both, or neither.
+
+    Args:
+        callback: the owner's ``on_schedule``, or None. Returning acknowledges the schedule.
+        over_mqtt: whether a device acknowledges schedules over MQTT.
+        timeout: the seconds after which an asynchronous callback is cancelled.
+        acknowledge: called with a schedule's id once every attached device has acknowledged it.
+        on_problem: called with a subject and a description, or with None once the problem is over.
+    """
+
+    def __init__(
+        self,
+        callback: Callable[[Schedule], object] | None,
+        over_mqtt: bool,
+        timeout: float,
+        acknowledge: Callable[[str], None],
+        on_problem: Callable[[str, str | None], None],
+    ) -> None:
+        self._callback, self._timeout = callback, timeout
+        self._acknowledge, self._on_problem = acknowledge, on_problem
+        attached = {"callback": callback is not None, "mqtt": over_mqtt}
+        # The id of the schedule that each attached device acknowledged last.
+        self._held: dict[str, str | None] = {device: None for device in attached if attached[device]}
+        self._waiting: asyncio.Queue[Schedule] = asyncio.Queue(1)
+
+    @property
+    def attached(self) -> bool:
+        """Whether the agent must wait for acknowledgements."""
+        return bool(self._held)
+
+    def offer(self, schedule: Schedule) -> None:
+        """Queue a schedule for the callback, replacing one that is still waiting."""
+        if self._waiting.full():
+            self._waiting.get_nowait()
+        self._waiting.put_nowait(schedule)
+
+    def receive(self, payload: bytes) -> None:
+        """Handle an acknowledgement that arrived over MQTT."""
+        try:
+            if "mqtt" not in self._held:
+                raise ValueError("a device acknowledges schedules, but none was declared; use --device")
+            name = parse_acknowledgement(payload)
+        except ValueError as error:
+            self._on_problem("schedule/ack", str(error))
+        else:
+            self._on_problem("schedule/ack", None)
+            self._record("mqtt", name)
+
+    async def call_back(self) -> None:
+        """Pass queued schedules to the callback, one at a time, until cancelled."""
+        while self._callback is not None:
+            schedule = await self._waiting.get()
+            if schedule.id == self._held["callback"] or await self._apply(self._callback, schedule):
+                self._record("callback", schedule.id)
+
+    async def _apply(self, callback: Callable[[Schedule], object], schedule: Schedule) -> bool:
+        """Call the callback and return whether it succeeded. The member offers a failed schedule again."""
+        self._held["callback"] = problem = None
+        limit = asyncio.timeout(self._timeout)
+        try:
+            async with limit:
+                if inspect.isawaitable(result := callback(schedule)):
+                    await result
+        except Exception as error:
+            problem = f"did not return in {self._timeout:g} s" if limit.expired() else f"raised {error!r}"
+        self._on_problem("on_schedule", problem)
+        return problem is None
+
+    def _record(self, device: str, name: str) -> None:
+        self._held[device] = name
+        if all(held == name for held in self._held.values()):
+            self._acknowledge(name)

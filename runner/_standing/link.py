@@ -1,0 +1,126 @@
+"""A broker connection for an agent that must outlast broker restarts and changes of permissions."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from typing import TYPE_CHECKING
+
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable
+from vicinal.node.process.connection import PATIENCE, Connection
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.broker.transport import Address, OnMessage
+
+# Seconds before a refused login or subscription is tried again.
+_RETRY = 2.0
+
+
+class BrokerLink(Connection):
+    """A connection that reports failures instead of raising them, and whose subscriptions may change.
+
+    Args:
+        client: the name of the MQTT client library.
+        address: the broker and the credentials.
+        topics: returns the topics that are currently needed.
+        on_message: called with (topic, payload).
+        on_ready: called after each connection, once the broker has answered the subscriptions.
+        on_problem: called with a description of a failure, or with None once it is over.
+    Attributes:
+        attempted: set once the first attempt has succeeded or found the broker unreachable.
+    """
+
+    def __init__(
+        self,
+        client: str,
+        address: Address,
+        topics: Callable[[], Sequence[str]],
+        on_message: OnMessage,
+        on_ready: Callable[[], None],
+        on_problem: Callable[[str | None], None],
+    ) -> None:
+        # The client id is random, because any user who knows it could displace this connection.
+        super().__init__(client, address, secrets.token_hex(9), on_message)
+        self.attempted = asyncio.Event()
+        self._topics, self._on_ready, self._on_problem = topics, on_ready, on_problem
+        self._outdated = asyncio.Event()
+        self._subscribed: set[str] = set()
+        self._fresh = False
+
+    async def stay_connected(self) -> None:
+        """Connect, and reconnect after every failure, until cancelled.
+
+        Raises:
+            UserError: if the first attempt shows that the credentials or certificates are wrong.
+        """
+        while True:
+            try:
+                await self.keep((), self._opened, patient=self.attempted.is_set(), on_loss=self._failed)
+            except BrokerError as error:
+                transient = isinstance(error, BrokerUnreachable) or (
+                    isinstance(error, BrokerRefused) and error.transient
+                )
+                if not transient and not self.attempted.is_set():
+                    raise UserError(str(error)) from None
+                self._failed(str(error))
+                if not transient:
+                    await asyncio.sleep(_RETRY)
+
+    async def stay_subscribed(self) -> None:
+        """Subscribe after each connection and each ``update_subscriptions``, until cancelled.
+
+        NATS refuses the topics of a neighbour that was removed or is not yet admitted, but grants the other
+        topics of the same request. The agent must go on with those.
+        """
+        while True:
+            await self._outdated.wait()
+            self._outdated.clear()
+            fresh, self._fresh, losses = self._fresh, False, self.losses
+            problem = await self._subscribe_missing()
+            if not self.is_open or losses != self.losses:
+                continue
+            self._on_problem(problem)
+            self.attempted.set()
+            if fresh:
+                self._on_ready()
+            if problem:
+                try:
+                    async with asyncio.timeout(_RETRY):
+                        await self._outdated.wait()
+                except TimeoutError:
+                    self._outdated.set()
+
+    def update_subscriptions(self, renew: Sequence[str]) -> None:
+        """Subscribe to new topics, and again to ``renew``, which the broker may have revoked meanwhile."""
+        self._subscribed.difference_update(renew)
+        self._outdated.set()
+
+    async def _subscribe_missing(self) -> str | None:
+        """Subscribe to the topics not yet granted. Return a description of the first failure, or None.
+
+        Granted topics are not requested again, because that would deliver an old retained input again.
+        """
+        wanted, granted = self._topics(), self._subscribed
+        granted.intersection_update(wanted)
+
+        async def request(topic: str) -> str | None:
+            try:
+                await self.subscribe([topic], PATIENCE[1])
+            except BrokerError as error:
+                return f"{error}; check that the network file is up to date"
+            granted.add(topic)
+            return None
+
+        problems = await asyncio.gather(*(request(topic) for topic in wanted if topic not in granted))
+        return next(filter(None, problems), None)
+
+    def _opened(self) -> None:
+        self._subscribed, self._fresh = set(), True
+        self._outdated.set()
+
+    def _failed(self, reason: str) -> None:
+        self._on_problem(f"{reason}; trying again")
+        self.attempted.set()

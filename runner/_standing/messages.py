@@ -1,0 +1,87 @@
+"""Encode and decode the JSON messages between an agent and its owner."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies.text import decode
+
+if TYPE_CHECKING:
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.pool import Vector
+    from vicinal.node._standing.schedule import Schedule
+
+# The format number in the agent's JSON objects. Adding a key does not change it.
+FORMAT = 1
+# The maximum size of a message from the owner, in bytes.
+MAX_BYTES = 65_536
+# The fields of a decision that have one entry for each resource.
+VECTORS = ("share", "limit", "fallback", "price")
+
+
+def encode(data: Any) -> bytes:
+    """Return a value as JSON. An object gets the format number as its first key."""
+    return json.dumps({"format": FORMAT, **data} if isinstance(data, dict) else data).encode()
+
+
+def unwrap(vector: Vector | None) -> float | list[float] | None:
+    """Return a number for one resource, a list for several, and None for none."""
+    if not vector:
+        return None
+    return vector[0] if len(vector) == 1 else list(vector)
+
+
+def decision_data(decision: Decision) -> dict[str, Any]:
+    """Return a decision as the JSON object that is published, printed and exported."""
+    amounts = {name: unwrap(getattr(decision, name)) for name in VECTORS}
+    return {"format": FORMAT, **decision.as_dict(), **amounts, "due": decision.due}
+
+
+def schedule_data(schedule: Schedule) -> dict[str, Any]:
+    """Return a schedule as the JSON object that devices receive."""
+    steps = [[start, unwrap(limit)] for start, limit in schedule.steps]
+    return {"id": schedule.id, "revision": schedule.revision, "steps": steps}
+
+
+def parse_input(payload: bytes) -> dict[str, Any]:
+    """Parse a message that changes the input. An empty message is an empty object.
+
+    Raises:
+        ValueError: if the message is too large or not a JSON object.
+    """
+    if len(payload) > MAX_BYTES:
+        raise ValueError(f"the message has {len(payload):,} bytes; the limit is {MAX_BYTES:,}")
+    text = decode(payload).strip()
+    try:
+        data = json.loads(text or "{}", object_pairs_hook=_without_duplicates)
+    except json.JSONDecodeError as error:
+        raise ValueError(f"got {text[:60]!r}; expected a JSON object ({error})") from None
+    except RecursionError:
+        raise ValueError("the message is nested too deeply; expected a JSON object") from None
+    if not isinstance(data, dict):
+        raise ValueError(f"got {text[:60]!r}; expected a JSON object with keys of the input")
+    return data
+
+
+def parse_acknowledgement(payload: bytes) -> str:
+    """Return the schedule id in a message: plain text, a JSON string, or a JSON object with ``id``.
+
+    Raises:
+        ValueError: if the message has none of these forms.
+    """
+    if len(payload) <= MAX_BYTES and not payload.lstrip().startswith(b"{"):
+        return decode(payload).strip().strip('"')
+    name = parse_input(payload).get("id")
+    if not isinstance(name, str):
+        raise ValueError('expected the id of a schedule, or {"id": "..."}')
+    return name
+
+
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    data: dict[str, Any] = {}
+    for key, value in pairs:
+        if key in data:
+            raise ValueError(f"the key {key[:60]!r} is given twice")
+        data[key] = value
+    return data

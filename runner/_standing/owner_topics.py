@@ -1,0 +1,147 @@
+"""Serve an owner's MQTT topics: receive inputs and acknowledgements, and publish the agent's state."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker.transport import Will
+from vicinal.runner._standing import messages
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.broker._standing import MemberTopics
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.schedule import Schedule
+    from vicinal.node.process.connection import Connection
+
+ONLINE, OFFLINE = b"online", b"offline"
+# At most one input message is processed in this many seconds. The newest _BACKLOG messages wait their turn.
+_INPUT_PAUSE, _BACKLOG = 0.05, 4
+# The longest time in seconds for which the published limit may be wrong after the system clock has jumped.
+_CLOCK_CHECK = 1.0
+
+
+class OwnerTopics:
+    """The agent's side of one owner's topics.
+
+    Args:
+        topics: the names of the topics.
+        connection: the connection to the broker that the owner uses.
+        set_input: applies an input, and raises ValueError if it is invalid.
+        acknowledge: called with the payload of each acknowledgement.
+    """
+
+    def __init__(
+        self,
+        topics: MemberTopics,
+        connection: Connection,
+        set_input: Callable[[Mapping[str, Any]], object],
+        acknowledge: Callable[[bytes], None],
+    ) -> None:
+        self._topics, self._connection = topics, connection
+        self._set_input, self._acknowledge = set_input, acknowledge
+        self.subscriptions = (*topics.from_owner, topics.availability)
+        connection.will = Will(topics.availability, OFFLINE)
+        self._retained: dict[str, bytes] = {}
+        self._inputs: deque[bytes] = deque(maxlen=_BACKLOG)
+        self._input_arrived = asyncio.Event()
+        self._skipped = self._asked = self._answered = 0
+        self._schedule: Schedule | None = None
+        self._limit_timer: asyncio.TimerHandle | None = None
+        self._online = False
+
+    def deliver(self, topic: str, payload: bytes) -> None:
+        """Handle a message on one of ``subscriptions``."""
+        if topic == self._topics.set_input:
+            self._skipped += len(self._inputs) == _BACKLOG
+            self._inputs.append(payload)
+            self._input_arrived.set()
+        elif topic == self._topics.acknowledgement:
+            self._acknowledge(payload)
+        elif payload == OFFLINE and self._online:
+            # The broker can publish the last will of a broken connection after the agent has reconnected.
+            self._connection.publish(self._topics.availability, ONLINE, retain=True)
+
+    async def process_inputs(self) -> None:
+        """Apply the received inputs at a limited rate, until cancelled."""
+        while True:
+            await self._input_arrived.wait()
+            while self._inputs:
+                try:
+                    self._set_input(messages.parse_input(self._inputs.popleft()))
+                except ValueError as error:
+                    self.prepare_answer()(accepted=False, error=str(error)[:500])
+                await asyncio.sleep(_INPUT_PAUSE)
+            self._input_arrived.clear()
+
+    def publish_all(self) -> None:
+        """Publish the whole state after connecting, since a restarted broker may have lost it."""
+        for topic, payload in self._retained.items():
+            self._connection.publish(topic, payload, retain=True)
+        self._online = True
+        self._connection.publish(self._topics.availability, ONLINE, retain=True)
+
+    def prepare_answer(self) -> Callable[..., None]:
+        """Return a function that publishes the answer to the newest input, given as keyword arguments.
+
+        A valid input is answered only once it is on disk. That answer must not replace one to a later input.
+        """
+        self._asked = position = self._asked + 1
+
+        def answer(**fields: Any) -> None:
+            if position > self._answered:
+                self._answered = position
+                self._retain(self._topics.input, {**fields, "skipped": self._skipped})
+
+        return answer
+
+    def publish_problems(self, problems: Mapping[str, str]) -> None:
+        """Publish the agent's current problems."""
+        self._retain(self._topics.problems, {"problems": dict(problems)})
+
+    def publish_decision(self, decision: Decision) -> None:
+        """Publish a decision. A late confirmation is not retained, since a newer decision may exist."""
+        data = messages.decision_data(decision)
+        if decision.late:
+            self._connection.publish(self._topics.decision, messages.encode(data))
+        else:
+            self._retain(self._topics.decision, data)
+
+    def publish_schedule(self, schedule: Schedule) -> None:
+        """Publish a schedule, and from now on its limit whenever that changes."""
+        self._retain(self._topics.schedule, messages.schedule_data(schedule))
+        self._schedule = schedule
+        self._follow(schedule)
+
+    def close(self) -> None:
+        """Publish the lowest remaining limit, which stays valid without the agent, and go offline."""
+        if self._limit_timer is not None:
+            self._limit_timer.cancel()
+        if self._schedule is not None:
+            now = time.time()
+            later = (limit for start, limit in self._schedule.steps if start > now)
+            self._publish_limit(tuple(map(min, zip(self._schedule.limit_at(now), *later, strict=True))))
+        self._online = False
+        self._connection.publish(self._topics.availability, OFFLINE, retain=True)
+
+    def _follow(self, schedule: Schedule) -> None:
+        """Publish the schedule's current limit, and set a timer for its next step."""
+        if self._limit_timer is not None:
+            self._limit_timer.cancel()
+        now = time.time()
+        self._publish_limit(schedule.limit_at(now))
+        delay = min(schedule.next_change(now) - now, _CLOCK_CHECK)
+        self._limit_timer = asyncio.get_running_loop().call_later(delay, self._follow, schedule)
+
+    def _publish_limit(self, limit: tuple[float, ...]) -> None:
+        # Some chargers write each new limit to flash memory, so an unchanged limit is not sent again.
+        if messages.encode(value := messages.unwrap(limit)) != self._retained.get(self._topics.limit):
+            self._retain(self._topics.limit, value)
+
+    def _retain(self, topic: str, data: Any) -> None:
+        self._retained[topic] = payload = messages.encode(data)
+        self._connection.publish(topic, payload, retain=True)

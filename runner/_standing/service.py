@@ -1,0 +1,286 @@
+"""Connect a member of a standing network to the event loop, its brokers, its files and its owner."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import time
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies._network_file import load_network
+
+from vicinal.broker._standing import MemberTopics
+from vicinal.node._standing.member import Member
+from vicinal.runner._standing import messages
+from vicinal.runner._standing.addresses import network_address
+from vicinal.runner._standing.devices import Devices
+from vicinal.runner._standing.link import BrokerLink
+from vicinal.runner._standing.owner_topics import OwnerTopics
+from vicinal.runner._standing.state import WriterThread, file_version
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.topologies._network_file import NetworkFile
+
+    from vicinal.broker.transport import Address
+    from vicinal.node._standing.decision import Decision
+    from vicinal.node._standing.ledger import Ledger
+    from vicinal.node._standing.pool import Pool
+    from vicinal.node._standing.schedule import Schedule
+    from vicinal.runner._standing.credentials import Login
+
+_log = logging.getLogger("vicinal.agent")
+# Seconds between checks for a changed network file.
+_POLL = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class OwnerSettings:
+    """An owner's validated arguments to ``vicinal.join``."""
+
+    member: str
+    login: Login
+    on_schedule: Callable[[Schedule], object] | None
+    device: bool
+    home: Address | None
+
+
+class AgentService:
+    """Does all input and output for one ``Member``.
+
+    Attributes:
+        member: the state machine that makes the decisions.
+        problems: a description of each current problem, by subject.
+        stopped: resolves when the service stops, to the exception that stopped it or to None.
+    """
+
+    def __init__(
+        self,
+        network: NetworkFile,
+        settings: OwnerSettings,
+        pool: Pool,
+        ledger: Ledger,
+        on_decision: Callable[[Decision], None],
+    ) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.problems: dict[str, str] = {}
+        self.stopped: asyncio.Future[BaseException | None] = self._loop.create_future()
+        self._network, self._settings, self._on_decision = network, settings, on_decision
+        self._pool = pool
+        self._topics = MemberTopics(network.config.name, settings.member)
+        self._tasks: list[asyncio.Task[None]] = []
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_deadline = 0.0
+        self._fallback_report = b""
+        self._writer = WriterThread()
+        self._links = self._make_links()
+        self._devices = Devices(
+            settings.on_schedule,
+            settings.device,
+            network.config.interval,
+            lambda name: self._call(self.member.acknowledge, name),
+            self._set_problem,
+        )
+        self._owner = OwnerTopics(self._topics, self._links[-1], self.set_input, self._devices.receive)
+        self.member: Member = Member(
+            network.config,
+            settings.member,
+            pool,
+            ledger,
+            publish=self._links[0].publish,
+            device=self._devices.attached,
+            on_schedule=self._send_schedule,
+            on_decision=self._send_decision,
+            on_problem=self._set_problem,
+            submit=lambda job, done: self._writer.submit(job, partial(self._call, done)),
+        )
+
+    async def start(self, version: tuple[int, ...]) -> None:
+        """Start, and return once each broker is connected or found unreachable, or the service has stopped.
+
+        Args:
+            version: the ``file_version`` of the network file from before it was read.
+        """
+        work = [self._devices.call_back(), self._owner.process_inputs(), self._watch_file(version)]
+        for link in self._links:
+            work += [link.stay_connected(), link.stay_subscribed()]
+        self._tasks = [asyncio.create_task(each) for each in (*work, self._wait_for_brokers())]
+        for task in self._tasks:
+            task.add_done_callback(self._check_task)
+        self._owner.publish_problems(self.problems)
+        self._tick()
+        either: set[asyncio.Future[Any]] = {self._tasks[-1], self.stopped}
+        await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+
+    async def close(self) -> None:
+        """Stop deciding, finish the pending ledger writes and disconnect."""
+        try:
+            self._call(self.member.close)
+            await self._writer.close()
+        finally:
+            self._stop(None)
+            await asyncio.gather(*self._tasks, return_exceptions=True)
+            await asyncio.gather(*(link.close() for link in self._links))
+
+    def set_input(self, update: Mapping[str, Any]) -> int:
+        """Apply an input, tell the owner, and return the number of the first decision that uses it."""
+        answer = self._owner.prepare_answer()
+
+        def confirm(error: BaseException | None) -> None:
+            answer(accepted=True, first_decision=first, tag=update.get("tag"), stored=error is None)
+
+        first = self.member.set_input(update, confirm)
+        self._set_timer()
+        return first
+
+    def _make_links(self) -> list[BrokerLink]:
+        """Return the connection to the network's broker, followed by that to the home broker, if any."""
+        client, login, home = self._network.spec.broker.client, self._settings.login, self._settings.home
+        shared = BrokerLink(
+            client,
+            replace(network_address(self._network), user=login.user, password=login.password),
+            lambda: [*self.member.subscriptions(), *(() if home else self._owner.subscriptions)],
+            partial(self._call, self._deliver),
+            partial(self._call, self._resume),
+            partial(self._set_problem, "broker"),
+        )
+        if home is None:
+            return [shared]
+        private = BrokerLink(
+            client,
+            home,
+            lambda: self._owner.subscriptions,
+            lambda topic, payload: self._call(self._owner.deliver, topic, payload),
+            lambda: self._owner.publish_all(),
+            partial(self._set_problem, "home broker"),
+        )
+        return [shared, private]
+
+    async def _wait_for_brokers(self) -> None:
+        for link in self._links:
+            await link.attempted.wait()
+
+    def _deliver(self, topic: str, payload: bytes) -> None:
+        """Route a message from the network's broker."""
+        if self._settings.home is None and topic in self._owner.subscriptions:
+            self._owner.deliver(topic, payload)
+        else:
+            self.member.deliver(topic, payload)
+
+    def _resume(self) -> None:
+        """Send what may have been lost while the network's broker was unreachable."""
+        if self._settings.home is None:
+            self._owner.publish_all()
+        if self._fallback_report:
+            self._links[0].publish(self._topics.fallback, self._fallback_report, retain=True)
+        self.member.reconnected()
+
+    def _call(self, action: Callable[..., object], *arguments: object) -> None:
+        """Run an event handler that uses the member, then update the timer.
+
+        An exception stops the service and is raised to the owner. The event loop would only log it.
+        """
+        if self.stopped.done():
+            return
+        try:
+            action(*arguments)
+            self._set_timer()
+        except Exception as error:
+            self._stop(error)
+
+    def _set_timer(self) -> None:
+        """Make sure that the timer fires by the member's deadline. Firing early is harmless."""
+        deadline = self.member.deadline
+        if deadline == math.inf:
+            return
+        if self._timer is not None:
+            if self._timer_deadline <= deadline:
+                return
+            self._timer.cancel()
+        self._timer_deadline = deadline
+        self._timer = self._loop.call_later(deadline - time.monotonic(), self._tick)
+
+    def _tick(self) -> None:
+        self._timer = None
+        self._call(self.member.tick)
+
+    def _check_task(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and task.exception() is not None:
+            self._stop(task.exception())
+
+    def _stop(self, error: BaseException | None) -> None:
+        if self.stopped.done():
+            return
+        self.stopped.set_result(error)
+        if error is not None and not isinstance(error, UserError):
+            _log.error("%s: the agent has stopped", self._settings.member, exc_info=error)
+        if self._timer is not None:
+            self._timer.cancel()
+        for task in self._tasks:
+            task.cancel()
+        self._owner.close()
+
+    def _send_schedule(self, schedule: Schedule) -> None:
+        self._owner.publish_schedule(schedule)
+        self._devices.offer(schedule)
+
+    def _send_decision(self, decision: Decision) -> None:
+        self._owner.publish_decision(decision)
+        self._on_decision(decision)
+        self._report_fallback()
+
+    def _report_fallback(self) -> None:
+        """Publish the largest fallback share that may be in use, which ``vicinal network remove`` checks."""
+        assigned = self._network.config.fallback_of(self._settings.member)
+        share = list(map(max, self.member.reserved, assigned))
+        report = messages.encode({"revision": self._network.revision, "fallback": share})
+        if report != self._fallback_report:
+            self._fallback_report = report
+            self._links[0].publish(self._topics.fallback, report, retain=True)
+
+    def _set_problem(self, subject: str, text: str | None) -> None:
+        """Log and publish a new problem, or with ``text=None`` the end of one."""
+        if self.problems.get(subject) == text:
+            return
+        if text is None:
+            del self.problems[subject]
+            _log.info("%s: %s: resolved", self._settings.member, subject)
+        else:
+            self.problems[subject] = text
+            _log.warning("%s: %s: %s", self._settings.member, subject, text)
+        self._owner.publish_problems(self.problems)
+
+    async def _watch_file(self, loaded: tuple[int, ...]) -> None:
+        """Reload the network file once it has changed and is no longer being written."""
+        previous = loaded
+        while True:
+            await asyncio.sleep(_POLL)
+            current = file_version(self._network.path)
+            if current == previous != loaded:
+                loaded = current
+                try:
+                    await self._reload()
+                except (ScenarioError, UserError, ValueError) as error:
+                    self._set_problem("network file", f"{error}; the previous file stays in force")
+                else:
+                    self._set_problem("network file", None)
+            previous = current
+
+    async def _reload(self) -> None:
+        old, name = self._network, self._settings.member
+        new = await asyncio.to_thread(load_network, old.path)
+        if new.revision < old.revision:
+            raise UserError(f"{new.path}: revision {new.revision} is older than {old.revision}")
+        if network_address(new) != network_address(old):
+            raise UserError(f"{new.path}: [broker] has changed, which needs a restart of the agent")
+        self.member.reload(new.config, new.pool(name, self._pool) if name in new.config.neighbours else None)
+        self._network = new
+        self._links[0].update_subscriptions(self.member.subscriptions())
+        self._set_timer()
+        _log.info("%s: loaded revision %d of %s", name, new.revision, new.path)

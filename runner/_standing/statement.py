@@ -1,0 +1,149 @@
+"""Read the ledgers of one or more members in a single pass, add up their payments and compare them."""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+import itertools
+import math
+import os.path
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from vicinal.node._standing.ledger import Ledger, LedgerError
+from vicinal.runner._standing.state import LEDGER
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.node._standing.decision import Decision
+
+# The relative error allowed when a sum is recomputed in a different order.
+_ROUNDING = 1e-9
+
+
+@dataclass
+class Totals:
+    """One member's number of decisions by status, and its confirmed (due) and unconfirmed payments."""
+
+    confirmed: int = 0
+    unconfirmed: int = 0
+    fallback: int = 0
+    due: float = 0.0
+    pending: float = 0.0
+
+
+@dataclass
+class Comparison:
+    """The result of comparing several ledgers.
+
+    Attributes:
+        shared: the number of confirmed decisions that appear in more than one ledger.
+        complete: the number of those for which every participant's ledger is present.
+        balance: the sum of all payments in the complete decisions.
+        peak: for each resource, the largest sum of the limits recorded for one interval.
+        conflicts: a description of each contradiction.
+    """
+
+    shared: int = 0
+    complete: int = 0
+    balance: float = 0.0
+    peak: tuple[float, ...] = ()
+    conflicts: list[str] = field(default_factory=list)
+
+    def add_interval(self, entries: Mapping[str, Decision]) -> None:
+        """Compare the members' entries for one interval. Each part of a split network has its own id."""
+        used = [math.fsum(column) for column in zip(*(each.limit for each in entries.values()), strict=True)]
+        self.peak = tuple(map(max, used, self.peak or used))
+        witnesses = {each.id: member for member, each in entries.items() if each.status == "confirmed"}
+        for name, witness in witnesses.items():
+            voters = {member: each for member, each in entries.items() if each.id == name}
+            self.shared += len(voters) > 1
+            self.conflicts += [f"decision {name}: {text}" for text in self._compare(voters, witness)]
+
+    def _compare(self, voters: Mapping[str, Decision], witness: str) -> Iterator[str]:
+        """Yield the contradictions among the entries for one decision, which ``witness`` has confirmed."""
+        confirmed = voters[witness]
+        verdicts = [each.verdict for each in voters.values() if each.verdict]
+        for member, each in voters.items():
+            if each.status == "fallback":
+                yield f"{witness} confirmed it, but {member} rejected it"
+        if any(verdict != verdicts[0] for verdict in verdicts):
+            yield f"the verdicts of {', '.join(voters)} differ"
+        if len(voters) != confirmed.members:
+            return
+        self.complete += 1
+        payments = [each.payment or 0.0 for each in voters.values()]
+        self.balance += (paid := math.fsum(payments))
+        agreed = verdicts[0].get("payments") if verdicts else None
+        if agreed is not None and abs(paid - agreed) > _ROUNDING * math.fsum(map(abs, payments)):
+            yield f"the payments sum to {paid:g}, but the vote counted {agreed:g}"
+        for k in range(len(confirmed.fallback)):
+            shares = math.fsum(each.share[k] for each in voters.values() if each.share)
+            pool = math.fsum(each.fallback[k] for each in voters.values())
+            if shares > pool * (1 + _ROUNDING):
+                yield f"the shares sum to {shares:.12g}, but the fallback shares to {pool:.12g}"
+
+
+class Statement:
+    """The entries of several ledgers whose intervals start in ``[since, until)``, in Unix time.
+
+    ``totals`` and ``comparison`` are complete once ``read`` is exhausted.
+    """
+
+    def __init__(
+        self, ledgers: Sequence[Ledger], since: float | None = None, until: float | None = None
+    ) -> None:
+        self._ledgers, interval = ledgers, ledgers[0].interval
+        self._first = None if since is None else math.ceil(since / interval)
+        self._last = None if until is None else math.ceil(until / interval) - 1
+        self.network, self.resources = ledgers[0].network, ledgers[0].resources
+        self.totals = {ledger.member: Totals() for ledger in ledgers}
+        self.comparison = Comparison()
+
+    def read(self) -> Iterator[tuple[str, Decision]]:
+        """Yield (member, decision) pairs in order of time. Call this only once."""
+        streams = [
+            zip(itertools.repeat(ledger.member), ledger.decisions(self._first, self._last))
+            for ledger in self._ledgers
+        ]
+        for _, group in itertools.groupby(heapq.merge(*streams, key=_number), key=_number):
+            entries = dict(group)
+            self.comparison.add_interval(entries)
+            for member, decision in entries.items():
+                totals = self.totals[member]
+                setattr(totals, decision.status, getattr(totals, decision.status) + 1)
+                totals.due += decision.due
+                if decision.status == "unconfirmed":
+                    totals.pending += decision.payment or 0.0
+                yield member, decision
+
+
+@contextlib.contextmanager
+def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
+    """Open state folders or ledger files for reading.
+
+    Raises:
+        UserError: if one cannot be read, or they do not belong to different members of one network.
+    """
+    with contextlib.ExitStack() as stack:
+        ledgers: list[Ledger] = []
+        try:
+            for path in paths:
+                ledger = Ledger.read(path if os.path.isfile(path) else path / LEDGER)
+                stack.callback(ledger.close)
+                for key in ("network", "interval", "resources"):
+                    if ledgers and (own := getattr(ledger, key)) != (first := getattr(ledgers[0], key)):
+                        raise UserError(f"{path}: has {key} {own!r}, but {paths[0]} has {first!r}")
+                if any(other.member == ledger.member for other in ledgers):
+                    raise UserError(f"{path}: is a second ledger of {ledger.member}; give each member once")
+                ledgers.append(ledger)
+            yield ledgers
+        except LedgerError as error:
+            raise UserError(str(error)) from None
+
+
+def _number(entry: tuple[str, Decision]) -> int:
+    return entry[1].number

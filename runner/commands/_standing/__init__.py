@@ -1,0 +1,1 @@
+"""The commands for standing networks: ``vicinal network``, ``vicinal agent`` and ``vicinal ledger``."""

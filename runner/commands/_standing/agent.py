@@ -1,0 +1,95 @@
+"""``vicinal agent``: run one member of a standing network."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import json
+import logging
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.commands.ending import EXIT_OK, until_signal
+from vicinal.runner.commands.standard_streams import OutputLost
+from vicinal.runner.errors import Interrupted
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Run one member of a standing network until Ctrl-C or SIGTERM, which end it with
+exit code 0. Print each decision as a line of JSON, and problems on standard
+error. The network file is reloaded when it changes."""
+EXAMPLES = """examples:
+  vicinal agent network.toml --credentials b.login --input b.toml --state b/
+  vicinal agent network.toml --credentials b.login --input b.toml --state b/ \\
+      --device --home-broker mqtt://127.0.0.1:1884 --home-credentials home.login
+"""
+_log = logging.getLogger("vicinal.agent")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal agent``."""
+    add = parser.add_argument
+    add("network", type=Path, metavar="FILE", help="the public network file")
+    add("--credentials", type=Path, metavar="FILE", required=True, help="the agent's login file")
+    add("--input", type=Path, metavar="FILE", required=True, help="the private input file")
+    add("--state", type=Path, metavar="DIR", required=True, help="the folder for the ledger")
+    add(
+        "--device",
+        action="store_true",
+        help="a device follows the schedule: vote for a lower limit only after its acknowledgement",
+    )
+    add("--home-broker", metavar="URL", help="use this broker for the owner's topics")
+    add("--home-credentials", type=Path, metavar="FILE", help="a login file for the home broker")
+    add("--home-ca", type=Path, metavar="FILE", help="the certificate authority of the home broker")
+    add("--quiet", action="store_true", help="do not print decisions")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run the agent until a signal stops it."""
+    handler, level = logging.StreamHandler(), _log.level
+    handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%Y-%m-%d %H:%M:%S"))
+    _log.addHandler(handler)
+    _log.setLevel(logging.INFO)
+    try:
+        with contextlib.suppress(Interrupted):
+            asyncio.run(until_signal(_run(arguments)))
+    finally:
+        _log.removeHandler(handler)
+        _log.setLevel(level)
+    return EXIT_OK
+
+
+async def _run(arguments: argparse.Namespace) -> None:
+    from vicinal.runner._standing.api import join
+    from vicinal.runner._standing.messages import decision_data
+
+    async with join(
+        arguments.network,
+        credentials=arguments.credentials,
+        input=arguments.input,
+        state=arguments.state,
+        device=arguments.device,
+        home_broker=arguments.home_broker,
+        home_credentials=arguments.home_credentials,
+        home_ca=arguments.home_ca,
+    ) as agent:
+        # Commands collect garbage rarely, which would let a long-running process grow by many megabytes.
+        # Freezing the imported modules makes a full collection after each decision cheap.
+        gc.freeze()
+        async for decision in agent.decisions():
+            if not arguments.quiet:
+                _print_line(json.dumps(decision_data(decision)))
+            gc.collect()
+
+
+def _print_line(line: str) -> None:
+    """Print a line at once. A full disk must not stop the agent, so that error is only logged."""
+    try:
+        sys.stdout.write(f"{line}\n")
+        sys.stdout.flush()
+    except OutputLost as error:
+        _log.warning("standard output: %s; decisions are no longer printed", error)

@@ -1,0 +1,200 @@
+"""``vicinal network add``, ``share``, ``remove`` and ``update``: change a network while it runs.
+
+The agents themselves make sure that a raised fallback share applies only once the others have lowered theirs.
+They cannot check members that join or leave, so these commands do: both need a fallback share of 0.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import secrets
+import tomllib
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker._standing import OPERATOR, MemberTopics
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.topics import LEVEL
+from vicinal.broker.transport import BrokerError
+from vicinal.interface.nearest import did_you_mean
+from vicinal.runner._standing.addresses import network_address
+from vicinal.runner._standing.state import lock_folder
+from vicinal.runner.commands._standing.folder import NetworkFolder, parse_edited, read_portable
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Iterable
+
+    from vicinal.topologies._network_file import NetworkFile
+
+    from vicinal.node._standing.config import NetworkConfig
+
+# Seconds to wait for the broker, and then for an agent's retained report of its fallback share.
+_CONNECT_TIMEOUT, _REPORT_TIMEOUT = 30.0, 5.0
+
+
+def change(arguments: argparse.Namespace) -> list[str]:
+    """Apply the change given on the command line, and return instructions for the operator.
+
+    Raises:
+        UserError: if the change is invalid or unsafe. The folder is then unchanged.
+    """
+    NetworkFolder.open(arguments.folder)  # locking would create a misspelt folder
+    with lock_folder(arguments.folder / "broker", "another command is changing this network"):
+        folder = NetworkFolder.open(arguments.folder)
+        old, data = read_portable(folder.file)
+        if arguments.action == "add":
+            _add(old.config, data, arguments.member, arguments.neighbours)
+        elif arguments.action == "share":
+            _share(old.config, data, arguments.shares)
+        elif arguments.action == "remove":
+            _remove(old.config, data, arguments.member, arguments.connect)
+        else:
+            edited, table = read_portable(arguments.file)
+            if str(network_address(edited)) != str(folder.address):
+                raise UserError(f"{arguments.file}: broker.url cannot change; it is {folder.address}")
+            data = {**table, "broker": {**table["broker"], "ca": data["broker"].get("ca")}}
+        data["revision"] = old.revision + 1
+        new = parse_edited(folder.file, data)
+        _check(folder, new, device_off=getattr(arguments, "device_off", False))
+        folder.save(new, data)
+    return _instructions(folder, old.config)
+
+
+def _add(config: NetworkConfig, data: dict[str, Any], member: str, neighbours: list[str]) -> None:
+    if not LEVEL.match(member):
+        raise UserError(f"{member!r} is not a valid name; expected at most 64 letters, digits, - and _")
+    if member in config.neighbours:
+        raise UserError(f"{member} is already a member of {config.name}")
+    neighbours = list(dict.fromkeys(" ".join(neighbours).replace(",", " ").split()))
+    _require_members(config, neighbours)
+    topology = _topology(data)
+    topology["nodes"].append(member)
+    topology["edges"] += [[other, member] for other in neighbours]
+    if config.fallback is not None:
+        data["fallback"][member] = 0.0
+
+
+def _share(config: NetworkConfig, data: dict[str, Any], assignments: list[str]) -> None:
+    if config.fallback is None:
+        raise UserError(f"{config.name} has no [fallback], so there are no shares to change")
+    for assignment in assignments:
+        member, _, value = assignment.partition("=")
+        _require_members(config, [member])
+        try:
+            data["fallback"][member] = tomllib.loads(f"share = {value}")["share"]
+        except tomllib.TOMLDecodeError:
+            raise UserError(
+                f"{assignment}: expected NAME=SHARE, as in {member}=2.5 or {member}=[1,2]"
+            ) from None
+
+
+def _remove(config: NetworkConfig, data: dict[str, Any], member: str, connect: list[list[str]]) -> None:
+    _require_members(config, [member, *(name for edge in connect for name in edge)])
+    topology = _topology(data)
+    topology["nodes"].remove(member)
+    edges = dict.fromkeys(tuple(sorted(edge)) for edge in (*topology["edges"], *connect))
+    topology["edges"] = [list(edge) for edge in edges if member not in edge]
+    data.get("fallback", {}).pop(member, None)
+
+
+def _topology(data: dict[str, Any]) -> Any:
+    if "topology" not in data:
+        raise UserError(
+            "this network has no [topology]; edit a copy of its file and use vicinal network update"
+        )
+    return data["topology"]
+
+
+def _require_members(config: NetworkConfig, names: Iterable[str]) -> None:
+    for name in names:
+        if name not in config.neighbours:
+            raise UserError(
+                f"{name!r} is not a member of {config.name}{did_you_mean(name, config.neighbours)}"
+            )
+
+
+def _check(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> None:
+    """Refuse a new revision that the ledgers cannot continue, or that could exceed the capacity."""
+    old, new = folder.network.config, network.config
+    for key in ("name", "interval", "resources"):
+        if getattr(old, key) != getattr(new, key):
+            raise UserError(f"{key} cannot change from {getattr(old, key)!r}; create a new network instead")
+    for member, share in (new.fallback or {}).items():
+        if member not in old.neighbours and any(share):
+            raise UserError(f"fallback.{member}: a new member starts with 0; raise it once its agent runs")
+    for member in old.neighbours:
+        if member in new.neighbours or member not in folder.last_held or device_off:
+            continue
+        remedy = "If its device is disconnected for good, use --device-off"
+        if old.fallback and any(old.fallback[member]):
+            raise UserError(
+                f"{member} has a fallback share, which its device may use even without a login. First set "
+                f"it to 0 with vicinal network share, and give {member} the new file. {remedy}"
+            )
+        try:
+            released = asyncio.run(_has_released(folder, member))
+        except BrokerError as error:
+            raise UserError(
+                f"cannot ask whether {member} has given up its share: {error}. {remedy}"
+            ) from None
+        if not released:
+            raise UserError(
+                f"{member} has not reported that its fallback share is 0. Give it {folder.file} "
+                f"and try again four intervals later. {remedy}"
+            )
+
+
+async def _has_released(folder: NetworkFolder, member: str) -> bool:
+    """Return whether a member's agent reports a fallback share of 0, under a recent enough network file."""
+    released = asyncio.Event()
+
+    def receive(topic: str, payload: bytes) -> None:
+        with contextlib.suppress(ValueError, KeyError, TypeError):  # a malformed report proves nothing
+            report = json.loads(payload)
+            if report["revision"] > folder.last_held[member] and not any(report["fallback"]):
+                released.set()
+
+    address = replace(folder.address, user=OPERATOR, password=folder.passwords[OPERATOR])
+    transport = make_transport("gmqtt", address, secrets.token_hex(9), receive)
+    try:
+        await transport.open(_CONNECT_TIMEOUT)
+        await transport.subscribe(
+            [MemberTopics(folder.network.config.name, member).fallback], _CONNECT_TIMEOUT
+        )
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_REPORT_TIMEOUT):
+                await released.wait()
+    finally:
+        await transport.close()
+    return released.is_set()
+
+
+def _instructions(folder: NetworkFolder, old: NetworkConfig) -> list[str]:
+    """Describe a stored change, and name the members that need the new file."""
+    new = folder.network.config
+    before, after = old.fallback or {}, new.fallback or {}
+    lines = [
+        f"Removed {name} and revoked its logins." for name in old.neighbours if name not in new.neighbours
+    ]
+    lines += [
+        f"Added {name}. Its logins are {' and '.join(map(str, folder.login_files(name)))}."
+        for name in new.neighbours
+        if name not in old.neighbours
+    ]
+    relinked = [
+        name for name, near in new.neighbours.items() if set(near) != set(old.neighbours.get(name, ()))
+    ]
+    moved = [name for name in after if before.get(name, after[name]) != after[name]]
+    affected = ", ".join(dict.fromkeys((*relinked, *moved)))
+    if new.fallback is None or new.digest() != old.digest() or not affected:
+        affected = "every member"
+    lines.append(f"Give revision {folder.network.revision} of {folder.file} to {affected}.")
+    if moved:
+        lines.append("A higher share applies after a decision of all members has shown that there is room.")
+    if relinked:
+        lines.append("vicinal network broker reloads by itself; send SIGHUP to a Mosquitto that you started.")
+    return lines

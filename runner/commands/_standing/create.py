@@ -1,0 +1,96 @@
+"""``vicinal network init``: create the operator's folder for a network file."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.broker import tls
+from vicinal.broker.transport import BadCertificate
+from vicinal.runner._standing.addresses import network_address
+from vicinal.runner.commands._standing.folder import (
+    AUTHORITY,
+    CERTIFICATE,
+    KEY,
+    NETWORK,
+    NetworkFolder,
+    parse_edited,
+    read_portable,
+    write_file,
+)
+from vicinal.runner.commands.compose.certificates import Authority
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from vicinal.broker.transport import Address
+
+_LOOPBACK = ("localhost", "127.0.0.1", "::1")
+_CERTIFICATE_DAYS = 3650
+
+
+def create(source: Path, out: Path, listen: str, cert: Path | None, key: Path | None) -> list[str]:
+    """Create the folder ``out`` for the network file ``source``, and return instructions for the operator.
+
+    Raises:
+        UserError: if a file is invalid, or ``out`` is not empty.
+    """
+    network, data = read_portable(source)
+    address = network_address(network)
+    files = _tls_files(network.config.name, address, cert, key)
+    if AUTHORITY in files:
+        data["broker"]["ca"] = AUTHORITY
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+        if any(out.iterdir()):
+            raise UserError(f"--out {out}: is not empty; use a new folder, or vicinal network update")
+    except OSError as error:
+        raise UserError(f"--out {out}: {error.strerror}; expected a new folder") from None
+    try:
+        for name, content in files.items():
+            write_file(out / name, content, 0o644 if name == AUTHORITY else 0o600)
+        folder = NetworkFolder(out, parse_edited(out / NETWORK, data), listen, {}, {})
+        folder.save(folder.network, data)
+    except BaseException:  # leave the folder empty, so that the command can be repeated
+        (out / AUTHORITY).unlink(missing_ok=True)
+        for name in ("broker", "logins"):
+            shutil.rmtree(out / name, ignore_errors=True)
+        raise
+    first = next(iter(network.config.neighbours))
+    command = ["vicinal", "agent", str(folder.file), "--credentials", str(folder.login_files(first)[0])]
+    public = f"{folder.file}, {out / AUTHORITY}" if AUTHORITY in files else folder.file
+    lines = [
+        f"Created {network.config.name} with {len(network.config.neighbours)} members in {out}.",
+        f"Give each owner {public} and only their own two files from {out / 'logins'}.",
+        f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",
+        f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/",
+    ]
+    if address.host not in _LOOPBACK and listen in _LOOPBACK:
+        lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")
+    if address.host not in _LOOPBACK and not address.tls:
+        lines.append(f"note: {address} sends passwords and inputs unencrypted; prefer mqtts://")
+    return lines
+
+
+def _tls_files(name: str, address: Address, cert: Path | None, key: Path | None) -> dict[str, bytes]:
+    """Return the certificates and key to store in the folder: the user's, or newly generated ones."""
+    if (cert is None) != (key is None):
+        raise UserError("--cert and --key must be given together")
+    if not address.tls:
+        if cert is not None:
+            raise UserError(f"--cert needs TLS, but broker.url is {address}; write mqtts://")
+        return {}
+    if cert is None and address.ca is None:
+        authority = Authority(f"vicinal {name}", _CERTIFICATE_DAYS)
+        issued = authority.server(list(dict.fromkeys((address.host, *_LOOPBACK))))
+        return {AUTHORITY: authority.certificate, CERTIFICATE: issued.certificate, KEY: issued.key}
+    if cert is None:
+        raise UserError("broker.ca is set: give the broker's --cert and --key, or remove it to generate all")
+    try:
+        tls.context(replace(address, cert=str(cert), key=str(key)))
+    except BadCertificate as error:
+        raise UserError(str(error)) from None
+    given = {AUTHORITY: address.ca, CERTIFICATE: cert, KEY: key}
+    return {target: Path(path).read_bytes() for target, path in given.items() if path is not None}

@@ -1,0 +1,239 @@
+"""The operator's folder of a standing network.
+
+network.toml, ca.pem        public files, of which every member gets a copy
+logins/NAME.login           the login of a member's agent
+logins/NAME.owner.login     the login of its owner's devices and tools
+broker/state.json           all passwords, and the history of the fallback shares
+broker/                     also the certificate, its key, and a configuration for Mosquitto
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies._network_file import load_network, parse_network
+
+from vicinal.broker import access
+from vicinal.broker._standing import OPERATOR, network_grants, owner_user
+from vicinal.runner._standing.addresses import network_address
+from vicinal.runner._standing.credentials import Login
+from vicinal.runner._standing.state import file_version
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._toml import format_entry, format_key
+from vicinal.topologies.scenario import read
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.topologies._network_file import NetworkFile
+
+    from vicinal.broker.embedded import Server
+    from vicinal.broker.transport import Address
+
+NETWORK, AUTHORITY = "network.toml", "ca.pem"
+CERTIFICATE, KEY, _STATE = "broker/certificate.pem", "broker/key.pem", "broker/state.json"
+_FORMAT = 1
+
+
+@dataclass
+class NetworkFolder:
+    """The contents of an operator's folder.
+
+    Attributes:
+        path: the folder.
+        network: the public network file.
+        listen: the interface on which the broker listens.
+        passwords: the password of each broker user.
+        last_held: for each member that ever had a fallback share, the last revision that gave it one.
+        version: the ``file_version`` of the network file from before it was read.
+    """
+
+    path: Path
+    network: NetworkFile
+    listen: str
+    passwords: dict[str, str]
+    last_held: dict[str, int]
+    version: tuple[int, ...] = ()
+
+    @classmethod
+    def open(cls, path: Path) -> NetworkFolder:
+        """Read a folder made by ``vicinal network init``.
+
+        Raises:
+            UserError: if a file is missing or damaged.
+        """
+        version = file_version(path / NETWORK)
+        try:
+            state = json.loads((path / _STATE).read_bytes())
+            if state["format"] != _FORMAT:
+                raise UserError(f"{path / _STATE}: has format {state['format']}; upgrade vicinal to read it")
+            listen, known, last_held = state["listen"], dict(state["passwords"]), dict(state["last_held"])
+            network = load_network(path / NETWORK)
+        except ScenarioError as error:
+            raise UserError(str(error)) from None
+        except OSError as error:
+            raise UserError(
+                f"{path / _STATE}: {error.strerror}; expected a folder made by vicinal network init"
+            ) from None
+        except (ValueError, KeyError, TypeError) as error:
+            raise UserError(f"{path / _STATE}: is damaged ({error}); restore it from a backup") from None
+        members = network.config.neighbours
+        users = [OPERATOR, *map(access.agent_user, members), *map(owner_user, members)]
+        if missing := [user for user in users if user not in known]:
+            raise UserError(
+                f"{path / NETWORK}: {missing[0]} has no login; undo the edit, and use vicinal network add"
+            )
+        return cls(path, network, listen, {user: known[user] for user in users}, last_held, version)
+
+    @property
+    def file(self) -> Path:
+        """The path of the public network file."""
+        return self.path / NETWORK
+
+    @property
+    def address(self) -> Address:
+        """The address at which members reach the broker."""
+        return network_address(self.network)
+
+    def login_files(self, member: str) -> tuple[Path, Path]:
+        """Return the paths of the login files of a member's agent and of its owner."""
+        return self.path / "logins" / f"{member}.login", self.path / "logins" / f"{member}.owner.login"
+
+    def save(self, network: NetworkFile, data: Mapping[str, Any]) -> None:
+        """Store a new revision of the network, given both parsed and as TOML data, with its logins.
+
+        The network file is written last. An interrupted call therefore leaves the old revision usable, and a
+        running broker, which watches that file, finds the new passwords.
+        """
+        config, removed = network.config, self.network.config.neighbours.keys() - network.config.neighbours
+        admitted = [member for member in config.neighbours if owner_user(member) not in self.passwords]
+        self.network = network
+        self.passwords |= {grant.user: grant.password for grant in self._grants()}
+        self.last_held |= {
+            name: network.revision for name, share in (config.fallback or {}).items() if any(share)
+        }
+        for member in admitted:
+            agent, owner = access.agent_user(member), owner_user(member)
+            logins = Login(agent, self.passwords[agent], member), Login(owner, self.passwords[owner])
+            for path, login in zip(self.login_files(member), logins, strict=True):
+                write_file(path, login.as_toml().encode())
+        state = {"listen": self.listen, "passwords": self.passwords, "last_held": self.last_held}
+        write_file(self.path / _STATE, json.dumps({"format": _FORMAT, **state}, indent=2).encode())
+        for name, text in self.server_files("mosquitto", self.listen, self.path / "broker").items():
+            if (
+                name != "mosquitto.conf" or not (self.path / "broker" / name).exists()
+            ):  # keep the user's edits
+                write_file(self.path / "broker" / name, os.fsencode(text))
+        write_file(self.file, _format_network(data).encode(), mode=0o644)
+        for member in removed:
+            for path in self.login_files(member):
+                path.unlink(missing_ok=True)
+
+    def server_files(self, program: Server, host: str, directory: Path) -> dict[str, str]:
+        """Return the names and texts of a server's configuration files, to be stored in ``directory``."""
+        grants, port, directory = self._grants(), self.address.port, directory.absolute()
+        root = self.path.absolute()
+        tls = (str(root / CERTIFICATE), str(root / KEY)) if self.address.tls else None
+        if program == "nats":
+            host = f"[{host}]" if ":" in host else host
+            return {"nats.conf": access.nats_config(grants, host, port, str(directory), files=tls)}
+        text = access.mosquitto_config(host, port, str(directory / "acl"), str(directory / "passwords"))
+        # An owner connects several clients with one login, so they cannot all use its name as their id.
+        text = text.replace("use_username_as_clientid true\n", "")
+        if tls is not None:
+            text += f"certfile {tls[0]}\nkeyfile {tls[1]}\n"
+        if os.geteuid() == 0:
+            text += "# Mosquitto's own user cannot read the private files.\nuser root\n"
+        return {
+            "acl": access.mosquitto_acl(grants),
+            "passwords": access.mosquitto_passwords(grants),
+            "mosquitto.conf": text,
+        }
+
+    def _grants(self) -> list[access.Grant]:
+        return network_grants(self.network.config.name, self.network.config.neighbours, self.passwords)
+
+
+def read_portable(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
+    """Return a network file both parsed and as TOML data that can be edited and stored in another folder.
+
+    The data spells out the name, members and edges, wherever they came from.
+
+    Raises:
+        UserError: if the file is invalid.
+    """
+    try:
+        network, (_, data) = load_network(path), read(path)
+    except ScenarioError as error:
+        raise UserError(str(error)) from None
+    config = network.config
+    data = {"name": config.name, "revision": network.revision, **data}
+    if "topology" in data:
+        edges = [[a, b] for a, near in config.neighbours.items() for b in near if a < b]
+        data["topology"] = {"nodes": list(config.neighbours), "edges": edges}
+    return network, data
+
+
+def parse_edited(path: Path, data: Mapping[str, Any]) -> NetworkFile:
+    """Validate the TOML data that is about to be stored at ``path``.
+
+    Raises:
+        UserError: if the data is not a valid network.
+    """
+    try:
+        network = parse_network(path, data)
+    except ScenarioError as error:
+        raise UserError(f"{error}\nNothing was changed.") from None
+    # On macOS, the login files of two such members would overwrite each other.
+    seen: dict[str, str] = {}
+    for member in network.config.neighbours:
+        if (other := seen.setdefault(member.lower(), member)) != member:
+            raise UserError(f"the names {other} and {member} differ only in case; rename one of them")
+    return network
+
+
+def write_file(path: Path, content: bytes, mode: int = 0o600) -> None:
+    """Replace a file atomically. A missing parent folder is created with mode 0700.
+
+    Raises:
+        UserError: if the file cannot be written.
+    """
+    try:
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".new-")
+        try:
+            with open(descriptor, "wb") as file:
+                file.write(content)
+                file.flush()
+                os.fchmod(descriptor, mode)
+                os.fsync(descriptor)
+            os.replace(temporary, path)
+        finally:
+            Path(temporary).unlink(missing_ok=True)
+    except OSError as error:
+        raise UserError(f"{path}: cannot be written: {error.strerror}") from None
+
+
+def _format_network(data: Mapping[str, Any]) -> str:
+    def entries(table: Mapping[str, Any]) -> list[str]:
+        return [
+            line
+            for key, value in table.items()
+            if value is not None
+            for line in format_entry(format_key(key), value)
+        ]
+
+    lines = [
+        "# Public. The operator changes this file with `vicinal network`, and gives every member a copy."
+    ]
+    lines += entries({key: value for key, value in data.items() if not isinstance(value, dict)})
+    for name, table in data.items():
+        if isinstance(table, dict):
+            lines += ["", f"[{format_key(name)}]", *entries(table)]
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,125 @@
+"""Test the operator's commands, ``vicinal network ...``."""
+
+from __future__ import annotations
+
+import logging
+import shutil
+import signal
+import tomllib
+
+import pytest
+
+import vicinal
+from tests.owners.conftest import Feed, confirmed
+from vicinal.broker.embedded import find_server
+from vicinal.runner._standing import service
+from vicinal.runner.commands._standing import changes
+from vicinal.runner.commands.cli import main
+
+
+def contents(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.name != "lock"}
+
+
+@pytest.fixture
+def agent_log(monkeypatch, caplog):
+    """Return the feed of the agents' log messages, and make the agents notice a new file sooner."""
+    feed = Feed()
+    monkeypatch.setattr(service, "_POLL", 0.05)
+    caplog.set_level(logging.INFO, "vicinal.agent")
+    monkeypatch.setattr(service._log, "filters", [lambda record: feed.add(record.getMessage()) or True])
+    return feed
+
+
+async def test_secrets_are_private_and_all_different(make_garage):
+    garages = [make_garage(name, scheme="mqtts") for name in "12"]
+    logins = [path for garage in garages for path in garage.folder.glob("logins/*")]
+    assert len({tomllib.loads(path.read_text())["password"] for path in logins}) == 12
+    readable = {path.name for path in garages[0].folder.rglob("*") if path.stat().st_mode & 0o077}
+    assert readable == {"network.toml", "ca.pem"}
+
+
+async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(make_garage):
+    garage = make_garage()
+    before = contents(garage.folder / "logins")
+    assert await garage.change("remove", "c", "--device-off") == 0
+    assert await garage.change("add", "c", "--neighbours", "a,b") == 0
+    changed = {path.name for path, text in before.items() if path.read_bytes() != text}
+    assert changed == {"c.login", "c.owner.login"}
+
+
+async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_garage, capsys):
+    garage = make_garage()
+    before, text = contents(garage.folder), garage.source.read_text()
+    (slower := garage.root / "slower.toml").write_text(text.replace("interval = 0.5", "interval = 9"))
+    (renamed := garage.root / "renamed.toml").write_text(text.replace('"c"', '"f"').replace("c = 4", "f = 4"))
+    for words, cause in [
+        (["add", "a", "--neighbours", "b"], "already a member"),
+        (["add", "../f", "--neighbours", "b"], "not a valid name"),
+        (["add", "f", "--neighbours", "x"], "'x' is not a member"),
+        (["add", "A", "--neighbours", "b"], "only in case"),
+        (["share", "a=9"], "above the capacity"),
+        (["share", "a=2,5"], "expected NAME=SHARE"),
+        (["share", "a=-1"], "fallback.a"),
+        (["remove", "a"], "has a fallback share"),
+        (["update", slower], "interval cannot change"),
+        (["update", renamed], "starts with 0"),
+    ]:
+        assert await garage.change(*words) == 2
+        assert cause in capsys.readouterr().err
+    assert main(["network", "init", str(garage.source), "--out", str(garage.folder)]) == 2
+    assert contents(garage.folder) == before
+
+
+@pytest.mark.broker
+async def test_a_member_takes_over_from_another_while_the_network_runs(make_garage, agent_log, monkeypatch):
+    garage = make_garage()
+    await garage.serve()
+    files = {member: shutil.copy(garage.file, garage.root / f"{member}-network.toml") for member in "ab"}
+    _, b, _ = [await garage.join(member, files.get(member)) for member in "abc"]
+    assert await garage.change("add", "f", "--neighbours", "c") == 0
+    await garage.broker_log.until("reloaded")
+    f = await garage.join("f")
+    assert await garage.change("share", "a=0", "f=8") == 0
+    await agent_log.until("f: fallback: the higher fallback share applies once")
+    await f.feed.skip().until(confirmed(members=4, share=3, fallback=0))
+    monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 0.2)
+    assert await garage.change("remove", "a") == 2  # a does not have the new file yet
+
+    shutil.copy(garage.file, files["a"])
+    await f.feed.until(confirmed(members=4, share=3, fallback=8))
+    monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 120)
+    assert await garage.change("remove", "a") == 0
+    await agent_log.until("a: broker:")
+    # The file of b still lists a, so b asks for topics that the broker refuses.
+    await garage.crash_broker()
+    await agent_log.until("may not subscribe")
+    await b.feed.skip().until(confirmed(members=3, price=5 / 3))
+
+
+@pytest.mark.broker
+async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(make_garage, agent_log):
+    garage = make_garage()
+    await garage.serve()
+    own = shutil.copy(garage.file, garage.root / "own.toml")
+    a, _, c = [await garage.join(member, own if member == "c" else None) for member in "abc"]
+    own.write_text("name = ")
+    await agent_log.until("the previous file stays in force")
+    own.write_text(garage.file.read_text().replace("18.0", "30.0"))
+    await a.feed.until(lambda each: confirmed(members=2)(each) and "rules" in str(a.problems))
+    await c.feed.until(lambda each: "rules" in str(each["reason"]))
+
+
+@pytest.mark.broker
+@pytest.mark.parametrize("server", [pytest.param("mosquitto", marks=pytest.mark.mosquitto)], indirect=True)
+async def test_a_separate_mosquitto_admits_a_member_on_sighup(make_garage, server):
+    garage = make_garage(scheme="mqtts")
+    broker = await garage.start(find_server(server), "-c", garage.folder / "broker/mosquitto.conf")
+    await broker.log.until(" running")
+    assert await garage.change("add", "f", "--neighbours", "a") == 0
+    with pytest.raises(vicinal.UserError, match="agent-f"):
+        await garage.join("f")
+    broker.send_signal(signal.SIGHUP)
+    await broker.log.until("Reloading")
+    _, f = [await garage.join(member) for member in "af"]
+    await f.feed.until(confirmed(members=2, share=3.5))
