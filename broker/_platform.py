@@ -22,6 +22,11 @@ def is_posix() -> bool:
     return hasattr(os, "fork")
 
 
+def limit_pool_size(workers: int) -> int:
+    """Cap the size of a process pool. On Windows, ``ProcessPoolExecutor`` accepts at most 61 workers."""
+    return workers if is_posix() else min(workers, 61)
+
+
 def sync_directory(path: Path) -> None:
     """Write a directory's entries to disk. Do nothing on Windows, where a directory cannot be opened."""
     if is_posix():

@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from vicinal.broker.mqtt import Client
     from vicinal.broker.transport import Address
 
-# The number of concurrent connection attempts.
-AT_ONCE = 16
 # Seconds to wait for a large message after a later one has arrived, because some brokers reorder messages.
 REORDERING = 0.1
 
@@ -152,22 +150,16 @@ class BrokerProbe:
         Return None if it accepts all of them, or all that can be opened within the timeout.
         """
         sessions: list[_Session] = []
-
-        async def connect() -> bool:
-            try:
-                sessions.append(await _Session(self).__aenter__())
-            except BrokerError:
-                return False
-            return True
-
         deadline = time.monotonic() + self.timeout
         try:
-            while (missing := count - len(sessions)) and time.monotonic() < deadline:
-                async with asyncio.TaskGroup() as group:
-                    attempts = [group.create_task(connect()) for _ in range(min(AT_ONCE, missing))]
-                # Retry with a single connection, in case the broker only rejected the burst.
-                if not all(attempt.result() for attempt in attempts) and not await connect():
-                    return len(sessions)
+            # Connect one at a time and stop at the first refusal. Mosquitto 2.0 can miscount after a refusal
+            # and then admit more clients than its limit.
+            while len(sessions) < count and time.monotonic() < deadline:
+                sessions.append(session := _Session(self))
+                await session.transport.open(self.timeout)
+        except BrokerError:
+            return len(sessions) - 1
+        else:
             return None
         finally:
             await asyncio.gather(*(session.transport.close() for session in sessions))

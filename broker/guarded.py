@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.broker import place
+from vicinal.broker._platform import is_posix
 from vicinal.broker.transport import BrokerError
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ class GuardedServer:
         text = ""
         for name in ("log.before", "log"):
             with contextlib.suppress(OSError):
-                text += (self.directory / name).read_text(errors="replace")
+                text += (self.directory / name).read_text("utf-8", "replace")
         return text
 
     @property
@@ -165,4 +166,5 @@ def _close_lifelines() -> None:
     _lifelines.clear()
 
 
-os.register_at_fork(after_in_child=_close_lifelines)
+if is_posix():
+    os.register_at_fork(after_in_child=_close_lifelines)

@@ -11,6 +11,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from vicinal.broker._platform import NEEDS_POSIX, is_posix
 from vicinal.broker.transport import BrokerError
 
 # The preferred folder for the broker's files: Linux's in-memory file system, which is limited to half of the
@@ -28,8 +29,10 @@ def make(avoid: Path | None = None) -> Path:
     Args:
         avoid: a folder that failed before, which is tried last.
     Raises:
-        BrokerError: if no folder is usable. The text gives the reason for each.
+        BrokerError: on Windows, or if no folder is usable. The text gives the reason for each folder.
     """
+    if not is_posix():
+        raise BrokerError(f"starting a broker {NEEDS_POSIX}")
     wrong = []
     for place in sorted(_places(), key=lambda place: place == avoid):
         try:

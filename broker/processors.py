@@ -19,11 +19,11 @@ def processors() -> int:
 def _share() -> float:
     """Return the cgroup v2 or v1 CPU quota as a number of processors, or infinity if there is none."""
     try:
-        quota, period = (CGROUP / "cpu.max").read_text().split()
+        quota, period = (CGROUP / "cpu.max").read_text("ascii").split()
     except (OSError, ValueError):
         try:
-            quota = (CGROUP / "cpu/cpu.cfs_quota_us").read_text()
-            period = (CGROUP / "cpu/cpu.cfs_period_us").read_text()
+            quota = (CGROUP / "cpu/cpu.cfs_quota_us").read_text("ascii")
+            period = (CGROUP / "cpu/cpu.cfs_period_us").read_text("ascii")
         except OSError:
             return math.inf
     try:

@@ -17,6 +17,7 @@ from vicinal.node.protocol._user_code import locate
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._blocking import run_blocking
 from vicinal.runner._execution import execute
+from vicinal.runner._platform import require_processes
 from vicinal.runner._progress import watch_run
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
@@ -182,6 +183,7 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     _check_place(chosen)
     broker, lockstep = broker_of(loaded, chosen), _in_lockstep(loaded, chosen)
     if not (lockstep or chosen.virtual):
+        require_processes()
         _require_importable(loaded)
     foreseen = guarantee.require(loaded, chosen.warn)
     run_id = directory.new_run_id(str(loaded.spec.name))

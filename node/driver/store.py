@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker import codec
+from vicinal.broker._platform import O_BINARY, sync_directory
 from vicinal.broker.codec import Malformed
 
 if TYPE_CHECKING:
@@ -221,18 +222,14 @@ class DiskStore:
     def _write(self, name: str, content: tuple[Any, ...]) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
-        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)
         try:
             _write_all(fd, _entry((VERSION, self.identity, content)))
             os.fsync(fd)
         finally:
             os.close(fd)
         os.replace(temporary, path)
-        folder = os.open(self.directory, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        sync_directory(self.directory)
 
     def _open_log(self, saved: StoredState, *, fresh: bool) -> None:
         self.close()
@@ -244,7 +241,7 @@ class DiskStore:
             if not fresh:
                 os.truncate(path, whole)
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_TRUNC if fresh else 0)
-        self._log = os.open(path, flags, 0o600)
+        self._log = os.open(path, flags | O_BINARY, 0o600)
         if fresh:
             _write_all(self._log, _entry((_LOG_VERSION, saved.epoch, saved.round)))
             if self.sync:

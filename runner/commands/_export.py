@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -52,6 +53,7 @@ def main(arguments: argparse.Namespace) -> int:
         if not run.ended:
             raise UserError(f"{arguments.run}: the run has no result; use --table record")
         text = run.result.to_csv(arguments.out, of="link" if arguments.table == "links" else "agent")
+    text = text.replace(os.linesep, "\n")  # on Windows, standard output would turn CR LF into CR CR LF
     sys.stdout.write(text if arguments.out is None else f"{arguments.out}\n")
     return 0
 

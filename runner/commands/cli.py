@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
+from vicinal.runner._platform import require_posix
 from vicinal.runner.commands import _decide, _export, _new, completion, cut, record, run, standard_streams
 from vicinal.runner.commands._standing import agent, ledger, network
 from vicinal.runner.commands.check import command as check
@@ -241,10 +242,12 @@ one."""
 
 
 def _compose(arguments: argparse.Namespace) -> int:
+    require_posix("vicinal compose")
     return compose.compose(given.scenario(arguments), arguments)
 
 
 def _deploy(arguments: argparse.Namespace) -> int:
+    require_posix("vicinal deploy")
     return deploy.deploy(given.scenario(arguments), arguments)
 
 
@@ -259,6 +262,8 @@ def _newest(path: Path) -> Path:
 
 
 def _check(arguments: argparse.Namespace) -> int:
+    if arguments.probe:
+        require_posix("--probe")
     arguments.run = _newest(arguments.run)
     return check.main(arguments)
 

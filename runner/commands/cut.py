@@ -90,9 +90,13 @@ def _under_way(place: Path) -> Path:
 
 def _neighbours(where: Path, project: bool) -> dict[str, set[str]]:
     """Return each agent's neighbours, ignoring edge direction."""
+    from vicinal.runner.commands.compose import _settings
     from vicinal.topologies import load_scenario
 
-    loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
+    if project and (where / _settings.FILE).exists():
+        loaded, _ = _settings.SetupSettings.read(where).load(where)
+    else:
+        loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
     graph = loaded.graph
     return {i: {*graph.successors(i), *graph.predecessors(i)} for i in loaded.agents}
 
@@ -118,6 +122,13 @@ def _tell_containers(project: Path, agents: set[str], links: cuts.Links) -> None
 
 def _service(project: Path, agent: str) -> str:
     """Return the name of the Compose service that runs an agent."""
+    from vicinal.runner.commands.compose import _settings
+
+    if (project / _settings.FILE).exists():
+        _, plan = _settings.SetupSettings.read(project).load(project)
+        for seat in plan.seats:
+            if agent in seat.agents:
+                return seat.service
     if (project / "secrets" / f"agent-{agent}.json").exists():
         return f"agent-{agent}"
     for path in (project / "secrets").glob("host-*.json"):

@@ -10,6 +10,7 @@ import sys
 import threading
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import is_posix
 from vicinal.runner.errors import Interrupted
 
 if TYPE_CHECKING:
@@ -59,7 +60,7 @@ def insisting() -> Iterator[None]:
             return
         # Python has discarded the exception of an interrupt such as Ctrl-C, so send the signal again. Delay
         # it until this hook has returned, or the new exception would be discarded too.
-        again.append(threading.Timer(0.05, os.kill, (os.getpid(), _SIGNAL_OF[what.exc_type])))
+        again.append(threading.Timer(0.05, _signal_self, (_SIGNAL_OF[what.exc_type],)))
         again[-1].start()
 
     sys.unraisablehook = dropped
@@ -73,6 +74,13 @@ def insisting() -> Iterator[None]:
         sys.unraisablehook = before
         for timer in again:
             timer.cancel()
+
+
+def _signal_self(number: int) -> None:
+    if is_posix():
+        os.kill(os.getpid(), number)
+    else:  # on Windows, os.kill ends the process without running a handler
+        signal.raise_signal(number)
 
 
 def _heard_before(number: int, frame: object) -> None:
@@ -106,7 +114,7 @@ async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
     # event loop's wakeup socket, and the loop closes that socket before it removes them.
     before = {
         number: signal.signal(number, stop)
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        for number in (signal.SIGINT, signal.SIGTERM, *([signal.SIGHUP] if is_posix() else []))
         if signal.getsignal(number) is not signal.SIG_IGN  # keep ignored signals ignored, as under nohup
     }
     try:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner import given
+from vicinal.runner._platform import require_posix
 from vicinal.runner.commands.ending import until_signal
 from vicinal.runner.commands.run import print_judged, warning
 
@@ -70,6 +71,7 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if the scenario, access file or directory is invalid.
         RunFailed: if the run does not finish.
     """
+    require_posix("vicinal record")
     from rich.console import Console
 
     from vicinal.runner.commands.observe import Access, ObserveOptions, observe

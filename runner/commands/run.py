@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
+from vicinal.runner._platform import require_posix, require_processes
 from vicinal.runner.commands import standard_streams
 from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say, until_signal
 from vicinal.runner.errors import UserError
@@ -105,6 +106,10 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if a scenario or option is invalid.
         RunFailed: if a run does not finish.
     """
+    if not (arguments.virtual or arguments.lockstep):
+        require_processes()
+    if arguments.page:
+        require_posix("--page", "open the run with `vicinal page` instead")
     if arguments.more:
         if arguments.page:
             raise UserError("--page: expected one scenario; vicinal page RUNS shows several runs")

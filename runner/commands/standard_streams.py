@@ -80,7 +80,8 @@ class _Stream:
             try:
                 return self._stream.write(text)
             except UnicodeEncodeError as error:
-                self._stream.write(plain(text, error.encoding))
+                # Prefer the stream's encoding, because the error calls every Windows code page "charmap".
+                self._stream.write(plain(text, self._stream.encoding or error.encoding))
                 return len(text)
         except OSError as error:
             self._failed(error)

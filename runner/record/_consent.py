@@ -54,7 +54,7 @@ def confirm(directory: Path, names: list[str]) -> None:
     files = [
         str(path.relative_to(directory))
         for path in sorted(directory.rglob("*"))
-        if path.suffix in (".py", ".pyc", ".so") and path.parent.name != "__pycache__"
+        if path.suffix in (".py", ".pyc", ".so", ".pyd") and path.parent.name != "__pycache__"
     ]
     listed = ", ".join(map(repr, files or dict.fromkeys(names)))
     if policy.forbid:

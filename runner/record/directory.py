@@ -78,7 +78,7 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[
         text = text.replace(f":{password}@", ":***@")  # run directories get shared, so mask the password
     # Scenario text that starts with a brace must be JSON, because TOML never starts with one.
     name = "scenario.json" if text.lstrip().startswith("{") else "scenario.toml"
-    (directory / name).write_text(text, encoding="utf-8")
+    (directory / name).write_text(text, encoding="utf-8", newline="")
     write_json(directory / "resolved.json", loaded.resolved())
     # Copy the user's files that the scenario needs, so that resolved.json can be run again.
     for name, content in loaded._bundle.contents.items():
@@ -124,7 +124,9 @@ def announce(directory: Path, **content: Any) -> None:
     try:
         # Write to a temporary file and rename it, so that readers never see a partial file.
         with open(
-            os.open(path.with_suffix(".tmp"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w"
+            os.open(path.with_suffix(".tmp"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600),
+            "w",
+            encoding="utf-8",
         ) as file:
             json.dump(whole, file)
         os.replace(path.with_suffix(".tmp"), path)

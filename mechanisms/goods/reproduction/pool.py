@@ -9,6 +9,7 @@ from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
 from concurrent.futures.process import BrokenProcessPool
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import limit_pool_size
 from vicinal.mechanisms.goods.reproduction.play import play
 from vicinal.runner import workers
 from vicinal.runner.errors import Interrupted, RunFailed
@@ -59,7 +60,7 @@ def play_all(
         return
     context = multiprocessing.get_context("spawn")
     said, stop = context.Queue(), context.Event()
-    with ProcessPoolExecutor(jobs, context, _begin, (said, stop)) as executor:
+    with ProcessPoolExecutor(limit_pool_size(jobs), context, _begin, (said, stop)) as executor:
         try:
             waiting = {executor.submit(_work, case, directory, limit) for case in cases}
             while waiting:

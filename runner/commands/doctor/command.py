@@ -7,12 +7,12 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import NEEDS_POSIX, is_posix
+from vicinal.runner.commands.doctor.finding import Diagnosis
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
-
-    from vicinal.runner.commands.doctor.finding import Diagnosis
 
 DESCRIPTION = """\
 Check whether this machine can run a network of agents: package versions,
@@ -86,6 +86,18 @@ def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Diagnosis
     broker = loaded.spec.broker if loaded is not None else None
     if hosts is not None and not 1 <= hosts <= agents:
         raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
+    if not is_posix():
+        return [
+            installed.python(),
+            *installed.packages(),
+            Diagnosis(
+                "processes",
+                "absent",
+                f"running agents as processes {NEEDS_POSIX}",
+                "use --virtual or --lockstep",
+            ),
+            machine.folder("run directories", runs, "--out or --runs"),
+        ]
     count = agents if hosts is None else hosts
     shared = broker is not None and broker.connections == "host"
     own = broker is None or broker.url is None  # external brokers are not checked

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-import resource
+import shutil
 import socket
 import statistics
 import tempfile
@@ -41,6 +41,8 @@ def descriptors(connections: int, processes: int) -> Diagnosis:
         connections: the number of broker connections: one per agent, or one per process if shared.
         processes: the number of agent processes.
     """
+    import resource
+
     needed = open_files.needed(connections, processes)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     found = f"{_limit(soft)}; {processes:,} processes with {connections:,} connections need {needed:,}"
@@ -54,6 +56,8 @@ def descriptors(connections: int, processes: int) -> Diagnosis:
 
 def processes(count: int) -> Diagnosis:
     """Check the process limit and the number of processes per core."""
+    import resource
+
     soft, _ = resource.getrlimit(resource.RLIMIT_NPROC)
     cores = processors()
     found = f"{count:,} on {cores} cores; limit {_limit(soft)}"
@@ -65,6 +69,8 @@ def processes(count: int) -> Diagnosis:
 
 
 def _limit(number: int) -> str:
+    import resource
+
     return "no limit" if number == resource.RLIM_INFINITY else f"{number:,}"
 
 
@@ -76,12 +82,13 @@ def folder(name: str, path: Path, use: str) -> Diagnosis:
     try:
         with tempfile.TemporaryFile(dir=there):
             pass
-        room = os.statvfs(there)
+        if not hasattr(os, "statvfs") and os.name != "nt":  # disk_usage needs one of the two
+            return Diagnosis(name, "ok", f"{path}, free space unknown")
+        free = shutil.disk_usage(there).free
     except OSError as error:
         return Diagnosis(
             name, "broken", f"{path}: {error.strerror}", f"choose a writable directory with {use}"
         )
-    free = room.f_bavail * room.f_frsize
     found = f"{path}, {free / 1e9:,.1f} GB free"
     if free < _ROOM:
         return Diagnosis(name, "poor", found, f"free some space, or choose another directory with {use}")

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import limit_pool_size
 from vicinal.broker.virtual import Stalled
 from vicinal.node.driver.agent import Agent
 from vicinal.runner import workers
@@ -242,5 +243,5 @@ def sweep(
     if jobs == 1:
         yield from map(work, seeds)
         return
-    with multiprocessing.get_context("spawn").Pool(jobs, workers.begin) as pool:
+    with multiprocessing.get_context("spawn").Pool(limit_pool_size(jobs), workers.begin) as pool:
         yield from pool.imap_unordered(work, seeds, chunksize=4)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import sys
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker.processors import processors
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -174,7 +174,7 @@ def jobs_of(arguments: argparse.Namespace) -> int:
         UserError: if ``--jobs`` is out of range.
     """
     if arguments.jobs is None:
-        return min(MOST_JOBS, len(os.sched_getaffinity(0)))
+        return min(MOST_JOBS, processors())
     if not 1 <= arguments.jobs <= MOST_JOBS:
         raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MOST_JOBS}")
     return int(arguments.jobs)

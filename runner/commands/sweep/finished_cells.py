@@ -8,7 +8,6 @@ from these lines and written atomically.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import itertools
 import json
@@ -17,6 +16,7 @@ import tomllib
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import lock_file
 from vicinal.runner.commands.sweep.cell import COLUMNS, METRICS
 from vicinal.runner.commands.sweep.grid import Cell, typed
 from vicinal.runner.errors import UserError
@@ -156,7 +156,7 @@ class FinishedCells:
         except OSError as error:
             raise UserError(f"{where}: cannot be used ({error.strerror}); expected a directory") from None
         try:
-            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            stack.enter_context(lock_file(where / CELLS))
         except OSError:
             raise UserError(
                 f"{where}: another sweep is using this directory; wait for it or choose another --out"

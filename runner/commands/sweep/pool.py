@@ -8,6 +8,7 @@ from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
 from concurrent.futures.process import BrokenProcessPool
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import limit_pool_size
 from vicinal.runner import workers
 from vicinal.runner.commands.sweep.cell import COLUMNS, METRICS, work
 from vicinal.runner.errors import Interrupted
@@ -65,7 +66,7 @@ def _pool(
     """
     context = multiprocessing.get_context("spawn")
     stop = context.Event()
-    executor = ProcessPoolExecutor(jobs, context, _begin, (stop,))
+    executor = ProcessPoolExecutor(limit_pool_size(jobs), context, _begin, (stop,))
     waiting: dict[Future[Row], Cell] = {}
     try:
         while True:

@@ -13,6 +13,7 @@ import socket
 from importlib import resources
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._platform import is_posix
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.page.gallery import Gallery, distance
 from vicinal.runner.show.page.pusher import Pusher, packed, told
@@ -52,8 +53,10 @@ def listen(host: str, port: int) -> socket.socket:
         UserError: if the port is in use or binding it is not permitted.
     """
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does.
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does. On Windows, the option
+    # would allow two servers on one port.
+    if is_posix():
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         made.bind((host, port))
         made.listen(64)
