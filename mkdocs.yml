@@ -140,6 +140,7 @@ nav:
       - Run: running.md
       - Run from Python: python.md
       - Check this machine: doctor.md
+      - Use macOS or Windows: platforms.md
       - Write scenario files: scenarios.md
       - Use graph files: graphs.md
       - Use tables of agents: tables.md
