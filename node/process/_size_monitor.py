@@ -39,13 +39,13 @@ class SizeMonitor:
     """A monitor for the connections of one process.
 
     Args:
-        start: the process's start message, whose ``external`` is the broker's address.
+        start: the process's start message.
         warn: called if the limit affects only the record, so that the run can continue.
     """
 
     def __init__(self, start: Mapping[str, Any], warn: Callable[[str], None]) -> None:
         login = start["shared"] or start["agents"][0]["access"]
-        address = Address.at(start["external"], login["user"], login["password"])
+        address = Address.at(start.get("direct") or start["broker"], login["user"], login["password"])
         self._probe = BrokerProbe(address, start["client"], f"{start['run']}/", TIMEOUT)
         self._warn = warn
         self._delivered = 0  # the largest payload that passed a test

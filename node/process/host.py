@@ -78,7 +78,8 @@ class Host:
     - ``life``: the number of earlier starts of this host.
     - ``patient``: whether the broker may be unreachable at first.
     - ``embedded``: whether the broker is known to be the embedded one.
-    - ``external``: the ``Address.place`` of an external broker whose size limit the host may test.
+    - ``external``: whether it is an external broker, whose size limit the host may test.
+    - ``direct``: the broker's own ``Address.place``, if ``broker`` is a fault-injecting proxy.
     - ``recorded``, ``unheard``: whether a recorder acknowledges telemetry, and whether it is still starting.
     - ``cut``, ``lossy``: the links that are cut, and whether message loss is injected.
     - ``crowd``: the run's load on the machine, as an equivalent number of agents in one process.

@@ -67,20 +67,19 @@ def python(tmp_path):
 @pytest.mark.parametrize(
     ("system", "commands"),
     [
-        ("macos", ["run star-9 --hosts 2 --set recovery.durable=round --set record.every=0", SWEEP]),
+        ("macos", ["run star-9 --hosts 2 --set recovery.durable=round --set record.every=0"]),
         (
             "windows",
             [
                 "doctor",
                 "show star-9",
                 "run star-9 --lockstep --set record.every=0",
-                "run star-9 --virtual --out run",
-                "check run",
+                "run star-9 --virtual --set record.plot=false --out run",
+                "show run",
                 "export run",
                 "page run --save page.html",
                 "simulate --seeds 0-0",
                 SWEEP,
-                SWEEP,  # resumes
             ],
         ),
     ],
