@@ -171,7 +171,8 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
     for k, seat in enumerate(plan.seats):
         start = _start(loaded, seat, parts, grants, agents_place) | {"build": build_id()}
         party = {"party": parties[k].start} if parties is not None else {}
-        files[f"{seat.service}.json"] = _json({**start, **party, **({"watched": True} if plan.nats else {})})
+        nats = {"watched": True, "embedded": True} if plan.nats else {}
+        files[f"{seat.service}.json"] = _json({**start, **party, **nats})
     files["recorder.json"] = _json(
         {
             "run": run,

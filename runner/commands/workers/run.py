@@ -74,10 +74,18 @@ async def run_on_workers(
         parties = parties_of(loaded, parts, shares) if shared else None
         grants = _grants(run, parts, shares, parties, shared=shared)
         users = list(grants.values())
-        reached = await _broker(stack, loaded, run, users, address, listen, scheduler, there)
-        if not reached.own:
-            speakers = [*loaded.agents, *(party.seat.agent for party in parties or ())]
+        if address is None:
+            reached = await _start_broker(stack, loaded, run, users, listen, scheduler, there)
+        else:
+            connections = len(shares if shared else loaded.agents) + 1 + bool(loaded.spec.record.every)
+            wills = not shared or parties is not None or min(map(len, shares)) == 1
             client = loaded.spec.broker.client
+            try:
+                await probe(address, client, run, connections=connections, wills=wills, warn=options.warn)
+            except BrokerError as error:
+                raise UserError(str(error)) from None
+            reached = brokers.somebody_elses(address)
+            speakers = [*loaded.agents, *(party.seat.agent for party in parties or ())]
             stack.push_async_callback(clean_up, reached.address, client, speakers, run, options.warn)
         recovery = loaded.spec.recovery
         files = {**reached.files, **loaded._bundle.contents}
@@ -134,24 +142,17 @@ def _checked(loaded: LoadedScenario, listen: str | None, options: api.Options) -
     return address
 
 
-async def _broker(
+async def _start_broker(
     stack: AsyncExitStack,
     loaded: LoadedScenario,
     run: str,
     grants: Sequence[access.Grant],
-    address: Address | None,
     listen: str | None,
     scheduler: Scheduler,
     workers: Mapping[str, int],
 ) -> BrokerEndpoints:
-    """Start the requested broker, or test the external one, before any agent starts."""
+    """Start the embedded broker on this machine, or on the workers' machines."""
     spec = loaded.spec.broker
-    if address is not None:
-        try:
-            await probe(address, spec.client, run)
-        except BrokerError as error:
-            raise UserError(str(error)) from None
-        return brokers.somebody_elses(address)
     if listen == brokers.WORKERS:
         machines = {machine(worker): worker for worker in sorted(workers, reverse=True)}
         ordered, restart = dict(sorted(machines.items())), loaded.spec.recovery.restart
@@ -223,7 +224,8 @@ def _message(
         patient=True,
     )
     party = {"party": parties[host].start} if parties is not None else {}
-    return {**message, **party, "life": life, "watched": True}
+    broker = {"embedded": reached.own, "external": not reached.own}
+    return {**message, **party, **broker, "life": life, "watched": True}
 
 
 async def _beside(
