@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import resource
 import signal
 import subprocess
@@ -209,7 +210,12 @@ def measure_here(name: str, agents: int, seconds: int, gibibytes: int) -> dict[s
 def measure(name: str, agents: int, seconds: int, gibibytes: int) -> list[str]:
     """Measure one job in a new process. Return the table cells for agents, CPU time, memory and rounds."""
     options = [f"--agents={agents}", f"--seconds={seconds}", f"--gib={gibibytes}", "--json"]
-    child = subprocess.run([sys.executable, "-P", __file__, name, *options], capture_output=True, text=True)
+    # Idle BLAS threads spin, which would count as CPU time.
+    command, env = (
+        [sys.executable, "-P", __file__, name, *options],
+        os.environ | {"OPENBLAS_NUM_THREADS": "1"},
+    )
+    child = subprocess.run(command, capture_output=True, text=True, env=env)
     if child.returncode == -signal.SIGXCPU:
         return [f"{agents:,}", f"over {seconds}", "", ""]
     if child.returncode:

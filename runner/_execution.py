@@ -56,7 +56,15 @@ async def _play_here(
     if lockstep:
         from vicinal.runner.virtual.lockstep import run_stepped
 
-        play = partial(run_stepped, parts, record_in, chosen.watch, stopped=stop.is_set)
+        play = partial(
+            run_stepped,
+            parts,
+            record_in,
+            chosen.watch,
+            stopped=stop.is_set,
+            thin=loaded._thins_record,
+            warn=chosen.warn,
+        )
     else:
         from vicinal.runner.record.events import Journal
         from vicinal.runner.virtual.virtual_time import run_virtual

@@ -23,7 +23,7 @@ from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
 from vicinal.runner.judge._completion import complete_reports
 from vicinal.runner.judge.result import Result, judge
-from vicinal.runner.record import accounts, directory, parquet
+from vicinal.runner.record import _thinning, accounts, directory, parquet
 from vicinal.topologies import LoadedScenario, from_python
 
 if TYPE_CHECKING:
@@ -284,7 +284,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         RunFailed: if the reports contradict each other or cannot be judged.
     """
     assert ended.run_dir is not None
-    run_dir, recorded = Path(ended.run_dir), None
+    run_dir = Path(ended.run_dir)
     ended = replace(ended, reports=complete_reports(loaded.family, ended.reports, loaded.graph))
     collector = chosen.warn
     if not isinstance(collector, _NoticeCollector):
@@ -295,12 +295,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         accounts.write(run_dir, ended.reports)
     except OSError as error:
         chosen.warn(f"the agents' reports could not be saved: {error}")
-    if loaded.spec.record.every:
-        try:
-            parquet.merge(run_dir)
-            recorded = parquet.read(run_dir)
-        except (parquet.RecordError, OSError) as error:
-            chosen.warn(str(error))
+    recorded = _close_record(loaded, run_dir, chosen.warn) if loaded.spec.record.every else None
     try:
         result = judge(loaded, ended, recorded, foreseen=foreseen)
     except Exception as error:  # record why the run has no result, then raise again
@@ -328,6 +323,21 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     return result
 
 
+def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
+    """Merge the chunks of a finished run's record, and return the measurements for judging the run."""
+    # A judge written by the user receives every stored round, because it may depend on all of them.
+    whole = loaded._thins_record or not loaded.family.judge.__module__.startswith("vicinal.")
+    try:
+        parquet.merge(run_dir, thin=loaded._thins_record)
+        record = parquet.read(run_dir) if whole else parquet._read_sample(run_dir)
+    except (parquet.RecordError, OSError) as error:
+        warn(str(error))
+        return None
+    if loaded._thins_record and record.thinned_from is not None:
+        warn(_thinning.describe(record.thinned_from))
+    return record
+
+
 def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
     """Save a run's plot and return its path, or None if plotting is disabled or nothing was recorded."""
     assert result.run_dir is not None
@@ -339,7 +349,7 @@ def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
 
     picture = Path(result.run_dir) / "convergence.png"
     try:
-        if not len(recorded := parquet.read(picture.parent)):
+        if not len(recorded := parquet._read_sample(picture.parent)):
             return None
         draw_overview(Run(result.scenario, result, recorded, loaded), picture)
         return picture

@@ -298,6 +298,7 @@ class Record(Section):
     agents: int = Field(
         default=1000, ge=1, description="a whole number >= 1: how many agents are recorded at most"
     )
+    thin: bool | None = Field(default=None, description="true or false: whether long runs keep fewer rounds")
     plot: bool = Field(default=True, description="true or false")
 
 

@@ -215,6 +215,14 @@ class LoadedScenario:
             return frozenset(agents)
         return frozenset(agents[k * len(agents) // most] for k in range(most))
 
+    @property
+    def _thins_record(self) -> bool:
+        """Whether a long run's record is thinned. By default it is, unless ``record.every`` is given."""
+        record = self.spec.record
+        if record.thin is not None:
+            return record.thin
+        return self.spec.defaults != 1 and "every" not in record.model_fields_set
+
     def resolved(self) -> dict[str, Any]:
         """Return the scenario as JSON data, with an explicit graph and explicit utilities.
 
@@ -231,6 +239,8 @@ class LoadedScenario:
             # Version 0.1 had no `defaults` key, and adding it would change the scenario hash of that
             # version's runs.
             del plain["defaults"]
+        if self._thins_record:
+            plain["record"]["thin"] = True  # the resolved scenario always states record.every
         if spec.record.agents == Record().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does
             # not change.

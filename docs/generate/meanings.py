@@ -298,6 +298,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "Record": {
         "every": "the number of rounds between an agent's recorded rows",
         "agents": "the largest number of agents to record",
+        "thin": "whether long runs keep only some later rounds; by default true unless `every` is given",
         "plot": "whether to draw a convergence plot at the end",
     },
 }

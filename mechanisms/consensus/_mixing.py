@@ -56,4 +56,7 @@ def second_eigenvalue(rules: Rules, graph: nx.DiGraph) -> float | None:
         1 + (degrees if rules["primitive"] == "ratio" else np.maximum.outer(degrees, degrees))
     )
     matrix += np.diag(1.0 - matrix.sum(axis=0))
-    return round(float(np.sort(np.abs(np.linalg.eigvals(matrix)))[-2]), 10)
+    # On an undirected graph the matrix is similar to a symmetric one, whose eigenvalues are found faster.
+    undirected = (adjacency == adjacency.T).all()
+    values = np.linalg.eigvalsh(np.sqrt(matrix * matrix.T)) if undirected else np.linalg.eigvals(matrix)
+    return round(float(np.sort(np.abs(values))[-2]), 10)

@@ -7,6 +7,7 @@ use arrays. The exact primitives, which take few rounds, and trimmed averaging r
 from __future__ import annotations
 
 import math
+from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -29,10 +30,11 @@ from vicinal.node.protocol.protocol import paired
 from vicinal.node.protocol.segments import Edges
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
+    from vicinal.node.protocol.numbers import Vector
 
 IN_ARRAYS = ("ratio", "metropolis", "flow")
 
@@ -129,12 +131,15 @@ def _averaging(
             record=measured(known, float(main.residual[k]), None if round_ else facts),
         )
 
+    def columns(estimate: Vector, residual: Callable[[], Vector]) -> dict[str, Vector]:
+        return {"estimate": restore(estimate, bounds), "residual": residual()}
+
+    says = MemberMessages(edges.members, say)
     while True:
         main.prepare()
         kind = f"{main.kind}+{rule}"
-        outside = yield BlockMessages(
-            kind, MemberMessages(edges.members, say), parts.keys() if main.private else ()
-        )
+        measure = partial(columns, main.estimate, main._residual) if round_ else None
+        outside = yield BlockMessages(kind, says, parts.keys() if main.private else (), _measure=measure)
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
         with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards

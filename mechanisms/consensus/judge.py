@@ -56,6 +56,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
             largest input. None without a record, or if estimates need not be convex combinations.
         rounds_to_tolerance: the rounds of the primitive until all estimates were first within ``tolerance``
             of the mean. None without a complete record, or if the run does not average over all agents.
+            Only recorded rounds count, so a thinned record gives a number up to about 1 % too large.
     """
     rules, results, parts = run.game.rules, run.results, run.finished_components
     primitive = rules["primitive"]
@@ -153,12 +154,12 @@ def _beyond(run: FinishedRun) -> float | None:
         return None
     if "accelerate" in rules or any(len(own["value"]) > 1 for own in run.game.private.values()):
         return None
-    _, values, _ = run.record.series("estimate")
-    estimates = values[~np.isnan(values)]
+    series = (piece.series("estimate")[1] for piece in run.record._scan())
+    extremes = [float(f(values)) for values in series if values.size for f in (np.nanmin, np.nanmax)]
     inputs = [own["value"][0] for own in run.game.private.values()]
-    if not estimates.size:
+    if not extremes:
         return None
-    off = max(min(inputs) - float(estimates.min()), float(estimates.max()) - max(inputs), 0.0)
+    off = max(min(inputs) - min(extremes), max(extremes) - max(inputs), 0.0)
     return min(relative(off, *inputs), sys.float_info.max)
 
 
@@ -171,11 +172,14 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
         or len(found["expected"]) > 1
     ):
         return None
-    rounds, values, agents = run.record.series("estimate")
-    if not rounds.size or len(agents) != len(run.results):
+    if len(run.record.agents) != len(run.results):
         return None
-    close = (np.abs(values - found["expected"][0]) <= found["tolerance"]).all(axis=1)
-    if not close.any():
+    for piece in run.record._scan():
+        rounds, values, _ = piece.series("estimate")
+        close = (np.abs(values - found["expected"][0]) <= found["tolerance"]).all(axis=1)
+        if close.any():
+            break
+    else:
         return None
     first = int(rounds[np.argmax(close)])
     # An estimate is recorded in the round that computes it, but sent in the next. Add 1 to get the round in

@@ -135,7 +135,7 @@ def play_together(
     round_ = 0
     while True:
         says = MemberMessages(setting.index, partial(_say, setting, crowd, said, counters, measured))
-        outside = yield BlockMessages(setting.kind, says)
+        outside = yield BlockMessages(setting.kind, says, _measure=measured.columns if measured else None)
         heard = {j: say.body for j, say in outside.items()}
         over = counters.hear(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
         view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
@@ -173,6 +173,15 @@ class _Measurements(Generic[View]):
         """Return the allocation, price and tax of the group's k-th agent."""
         allocation, price, tax = self._all
         return Outcome(allocation[k], price[k], float(tax[k]))
+
+    def columns(self) -> dict[str, Vector]:
+        """Return the values of ``measurements`` for the whole group, as one array per name."""
+        allocation, price, tax = self._all
+        columns, goods = {"residual": self.residual, "tax": tax}, price.shape[1]
+        for k in range(goods):
+            suffix = f".{k}" if goods > 1 else ""
+            columns[f"allocation{suffix}"], columns[f"price{suffix}"] = allocation[:, k], price[:, k]
+        return columns
 
     @cached_property
     def _all(self) -> tuple[Matrix, Matrix, Vector]:

@@ -123,8 +123,9 @@ def _gain(more: float, amount: float) -> float:
 
 def _overshoot(run: FinishedRun) -> float:
     assert run.record is not None
-    found = drawn.loads(run.record, run.game, run.finished_components[0])
-    return float(found[1].max()) - 1.0 if found is not None and found[1].size else 0.0
+    part = run.finished_components[0]
+    loads = (drawn.loads(piece, run.game, part) for piece in run.record._scan(part.epoch))
+    return max((float(found[1].max()) - 1.0 for found in loads if found and found[1].size), default=0.0)
 
 
 def power_mean(amounts: list[float], rho: float) -> float:

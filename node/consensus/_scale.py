@@ -7,7 +7,7 @@ Rounding errors then scale with the range too, even for inputs such as timestamp
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from vicinal.node.consensus.average import finite_input
 from vicinal.node.consensus.extremes import maximum
@@ -16,6 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
     from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.node.protocol.numbers import Vector
+
+Estimate = TypeVar("Estimate", float, "Vector")
 
 # The smallest and the largest input of all agents. The tuple is empty if the stopping tolerance is absolute,
 # since only a relative tolerance needs them.
@@ -50,6 +53,6 @@ def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
     )
 
 
-def restore(offset: float, bounds: Bounds) -> float:
+def restore(offset: Estimate, bounds: Bounds) -> Estimate:
     """Undo ``centre``: add the midpoint of the input range, if there is one, back to an estimate."""
     return offset + 0.5 * (bounds[0] + bounds[1]) if bounds else offset

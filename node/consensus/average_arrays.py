@@ -7,6 +7,7 @@ Operations keep their order, so results are bit-identical. The protocols documen
 from __future__ import annotations
 
 import abc
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -15,10 +16,10 @@ from vicinal.node.consensus import flow, metropolis, ratio
 from vicinal.node.consensus.average import VETO, plausible
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.node.protocol import AgentId
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Flags, Vector
     from vicinal.node.protocol.segments import Edges
 
     Told = Mapping[tuple[AgentId, AgentId], Any]
@@ -38,16 +39,26 @@ class Averages(abc.ABC):
         kind: the message kind of the current round.
         private: whether this round includes direct messages to individual neighbours.
         estimate: the estimates, shape (n,); nan for an agent without one.
-        residual: the residuals of the last round, shape (n,).
         rounds: the number of averaging rounds so far.
     """
 
     kind: str
     private = False
+    # Returns the residuals of the round in which it was assigned. It may compute them on its first call.
+    _residual: Callable[[], Vector]
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         self.edges, self.estimate = edges, x
         self.residual, self.rounds = np.full(len(x), np.inf), 0
+
+    @property
+    def residual(self) -> Vector:
+        """The residuals of the last round, shape (n,)."""
+        return self._residual()
+
+    @residual.setter
+    def residual(self, values: Vector) -> None:
+        self._residual = lambda: values
 
     @property
     def report(self) -> Vector:
@@ -93,37 +104,66 @@ class Ratios(Averages):
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         super().__init__(edges, x)
-        # the numerator and the denominator of each agent's estimate
-        self._mass = np.stack([x, np.ones(len(x))])
-        self._offered, self._read = np.zeros((2, len(x))), np.zeros((2, len(edges.owner)))
-        self._stands = np.ones(len(x), dtype=bool)
+        # Each pair of numerator and denominator is stored as one complex number, which halves the number of
+        # array operations. Complex addition and subtraction round each part separately.
+        self._mass = np.stack([x, np.ones(len(x))], axis=1).ravel().view(np.complex128)
+        self._offered, self._read = np.zeros(len(x), complex), np.zeros(len(edges.owner), complex)
+        self._parts, self._divisors = self._mass.view(np.float64), (1.0 + edges.sizes).repeat(2)
+        self._stands: Flags | None = None  # which agents have a valid estimate; None if all have
 
     @property
     def report(self) -> Vector:
-        return np.where(self._stands, self.estimate, VETO)
+        return self.estimate if self._stands is None else np.where(self._stands, self.estimate, VETO)
 
     def prepare(self) -> None:
-        self._mass /= 1 + self.edges.sizes
+        self._parts /= self._divisors
         self._offered += self._mass
 
     def word(self, k: int) -> Any:
-        return tuple(self._offered[:, k].tolist())
+        pair = complex(self._offered[k])
+        return pair.real, pair.imag
 
     def accepts(self, body: object, src: AgentId) -> bool:
         return body is not None and ratio.accepts(body, src)
 
     def hear(self, said: Sequence[Any], told: Told) -> None:
         edges = self.edges
-        read = np.stack([edges.heard(self._offered[k], [word[k] for word in said]) for k in (0, 1)])
-        gain, more = read - self._read
-        y, z = edges.added(gain, self._mass[0]), edges.added(more, self._mass[1])
-        self._mass, self._read, self._stands = np.stack([y, z]), read, z > ratio.LEAST
+        offered = np.append(self._offered, [complex(*word) for word in said]) if said else self._offered
+        read = offered.take(edges.speaker)
+        received, self._read = read - self._read, read
+        np.add.at(self._mass, edges.owner, received)
+        y, z, gain, more = self._mass.real, self._mass.imag, received.real, received.imag
+        self.rounds += 1
+        if z[z.argmin()] > ratio.LEAST and more[more.argmin()] > 0.0:
+            # Usually every agent has an estimate and receives new shares on every edge. The residuals then
+            # do not depend on earlier rounds, and can be computed when they are needed.
+            self.estimate, self._stands = y / z, None
+            self._residual = _RatioResiduals(edges, gain, more, self.estimate)
+            return
+        self._stands = z > ratio.LEAST
         self.estimate = np.where(self._stands, y / z, self.estimate)
         new = (gain != 0.0) | (more != 0.0)
         off = np.abs(np.where(more > 0.0, gain / more, np.inf) - self.estimate[edges.owner])
         residual = np.where(edges.any(new), edges.max(np.where(new, off, 0.0)), self.residual)
         self.residual = np.where(self._stands, residual, np.inf)
-        self.rounds += 1
+
+
+@dataclass(slots=True)
+class _RatioResiduals:
+    """A cached function that returns each agent's largest difference from a ratio that it received."""
+
+    edges: Edges
+    numerators: Vector
+    denominators: Vector
+    estimate: Vector
+    values: Vector | None = None
+
+    def __call__(self) -> Vector:
+        if self.values is None:
+            with np.errstate(all="ignore"):
+                ratios = self.numerators / self.denominators
+                self.values = self.edges.max(np.abs(ratios - self.estimate[self.edges.owner]))
+        return self.values
 
 
 class Metropolis(Averages):

@@ -129,9 +129,12 @@ class Windows:
         group stop after this round.
         """
         edges = self._edges
-        theirs = [said[j] or (np.inf, -np.inf) for j in edges.outside]
-        self._high = edges.max(edges.heard(self._high, [pair[0] for pair in theirs]), self._high)
-        self._low = edges.min(edges.heard(self._low, [pair[1] for pair in theirs]), self._low)
+        high, low = self._high, self._low
+        if edges.outside:
+            highs, lows = zip(*(said[j] or (np.inf, -np.inf) for j in edges.outside), strict=True)
+            high, low = np.append(high, highs), np.append(low, lows)
+        np.maximum.at(self._high, edges.owner, high.take(edges.speaker))
+        np.minimum.at(self._low, edges.owner, low.take(edges.speaker))
         if (round_ + 1) % self._length:
             return False
         over, stands = self._high - self._low <= self._tolerance, np.isfinite(estimates)

@@ -19,7 +19,10 @@ from vicinal.node.protocol.part import AgentId
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol.numbers import Flags
+    from vicinal.node.protocol.numbers import Flags, Vector
+
+# A function that returns one round's measurements as arrays: name -> one value per member of a block.
+_Measure = Callable[[], Mapping[str, "Vector"]]
 
 
 @dataclass(slots=True)
@@ -37,6 +40,9 @@ class BlockMessages:
     says: Mapping[AgentId, Say]
     private: Collection[AgentId] = ()
     shared: bool = False
+    # Optionally, the members' ``Say.record`` as arrays in the order of ``says``, which are recorded faster.
+    # The function must stay valid after its round, and give the same names in consecutive rounds.
+    _measure: _Measure | None = None
 
 
 class MemberMessages(Mapping[AgentId, Say]):

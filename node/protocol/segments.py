@@ -110,4 +110,4 @@ class Edges(Segments):
         """Return, for each edge, the value that its sender broadcast. ``own`` holds the values of the group's
         agents, and ``outside`` those of the senders outside the group.
         """
-        return np.append(own, outside)[self.speaker]
+        return (np.append(own, outside) if len(outside) else np.asarray(own, np.float64)).take(self.speaker)

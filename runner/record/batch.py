@@ -89,6 +89,10 @@ class Batch:
         )
 
 
+def _is_name(name: object) -> bool:
+    return isinstance(name, str) and _NAME.match(name) is not None
+
+
 def decode_batch(payload: bytes, agent: str) -> Batch:
     """Decode and validate a telemetry payload.
 
@@ -109,7 +113,7 @@ def decode_batch(payload: bytes, agent: str) -> Batch:
         and counts[3] <= counts[4]
         and type(last) is bool
         and type(columns) is tuple
-        and all(type(name) is str and _NAME.match(name) for name in columns)
+        and all(map(_is_name, columns))
         and len(set(columns)) == len(columns)
         and type(rounds) is type(times) is type(values) is np.ndarray
     ):

@@ -7,20 +7,19 @@ counts. Lockstep is about ten times faster than the virtual network and suits ma
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.registry import block_of, protocol_of
-from vicinal.node.driver.telemetry import Telemetry
 from vicinal.node.process.account import counts_of
 from vicinal.node.protocol import AgentConfig, lockstep
 from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import Interrupted, RunFailed
-from vicinal.runner.record.batch import decode_batch
-from vicinal.runner.record.parquet import ChunkWriter
+from vicinal.runner.record._lockstep import LockstepRecorder
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -33,8 +32,10 @@ if TYPE_CHECKING:
 # Progress is reported every REPORT_EVERY seconds. To keep a slow display from delaying the run, the interval
 # is at least REPORT_SHARE times the duration of the last update.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
-# Rounds between two writes of telemetry to disk.
+# Not used: the record is written by size and age. The name remains for programs that import it.
 FLUSH_EVERY = 256
+
+_log = logging.getLogger("vicinal")
 
 
 def in_turn(
@@ -81,6 +82,8 @@ def run_stepped(
     *,
     protocol: ProtocolOf = protocol_of,
     stopped: Callable[[], bool] = lambda: False,
+    thin: bool = False,
+    warn: Callable[[str], None] = _log.warning,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents of a scenario in lockstep.
 
@@ -90,6 +93,8 @@ def run_stepped(
         watch: called periodically with (agent, progress).
         protocol: the protocol that every agent runs.
         stopped: polled in every round; True interrupts the run.
+        thin: whether the record may omit the rounds that ``record.thin`` drops.
+        warn: called if the record cannot be written. The run then continues unrecorded.
     Returns:
         Each agent's final report, and the elapsed seconds.
     Raises:
@@ -97,7 +102,7 @@ def run_stepped(
         Interrupted: if ``stopped()`` returned True.
     """
     began = time.monotonic()
-    scribe = _LockstepRecorder(parts, directory)
+    recorder = LockstepRecorder(parts, directory, thin, warn)
     report_at, first = began, next(iter(parts))
     # The progress display shows the latest measurements of the first agent. Keep them between rounds, because
     # an agent records constant values only once.
@@ -110,10 +115,12 @@ def run_stepped(
         says = spoken.says
         if stopped():
             raise Interrupted("stopped")
-        scribe.take(round_, says)
-        private.update(spoken.private)
-        facts.update(says[first].record or {})
+        recorder.take(round_, spoken)
+        if spoken.private:
+            private.update(spoken.private)
         now = time.monotonic()
+        if watch is not None and (spoken._measure is None or now >= report_at):
+            facts.update(says[first].record or {})
         if watch is not None and now >= report_at:
             for name, say in says.items():
                 known = facts if name == first else say.record
@@ -124,45 +131,9 @@ def run_stepped(
     try:
         ended = _play(parts, protocol, observe, Interrupted)
     finally:
-        scribe.close()
+        recorder.close()
     seconds = time.monotonic() - began
     return {name: _account(part, ended, private[name]) for name, part in parts.items()}, seconds
-
-
-class _LockstepRecorder:
-    """A recorder that writes the agents' measurements in a lockstep run. It uses
-    ``vicinal.node.driver.telemetry``, so it records the same rounds as a networked run.
-    """
-
-    def __init__(self, parts: Mapping[str, AgentConfig], directory: Path | None) -> None:
-        self._telemetry: dict[str, Telemetry] = {}
-        if directory is not None:
-            self._writer = ChunkWriter(directory, next(iter(parts.values())).run)
-            self._telemetry = {
-                name: Telemetry(part.run, name, 0, part.record_every)
-                for name, part in parts.items()
-                if part.record_every
-            }
-
-    def take(self, round_: int, says: Mapping[str, Say]) -> None:
-        """Record the previous round's measurements, which are attached to this round's messages."""
-        for name, telemetry in self._telemetry.items():
-            if (record := says[name].record) is not None:
-                telemetry.add(max(round_ - 1, 0), record)
-        if round_ % FLUSH_EVERY == FLUSH_EVERY - 1:
-            self._write(last=False)
-
-    def close(self) -> None:
-        """Write the telemetry that is still buffered. This is called even if the run failed."""
-        if self._telemetry:
-            self._write(last=True)
-            self._writer.flush()
-
-    def _write(self, *, last: bool) -> None:
-        for name, telemetry in self._telemetry.items():
-            for payload in telemetry.take(0.0, last=last):
-                self._writer.append(decode_batch(payload, name))
-            telemetry.discard()
 
 
 def _account(part: AgentConfig, ended: lockstep.LockstepResult, private: int) -> dict[str, Any]:

@@ -276,12 +276,12 @@ def test_a_torn_or_foreign_file_is_skipped_and_named(tmp_path: Path):
     assert len(read(tmp_path)) == 2
 
 
-def test_a_record_too_long_to_sort_stays_in_its_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(module, "MERGE_ROWS", 3)
+def test_a_record_too_long_to_sort_at_once_is_merged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(module, "MERGE_ROWS", 1)
     writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0, 1]))
     writer.flush()
-    assert merge(tmp_path) is None
+    assert merge(tmp_path) == tmp_path / "telemetry.parquet"
     assert len(read(tmp_path)) == 4
 
 
@@ -300,7 +300,7 @@ def test_a_part_that_cannot_be_written_names_path_and_cause(tmp_path: Path, monk
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(pq, "write_table", full)
+    monkeypatch.setattr(pq.ParquetWriter, "write_table", full)
     with pytest.raises(RecordError, match=r"part-00000\.parquet: No space left on device"):
         writer.flush()
     assert os.listdir(tmp_path / "telemetry") == []
@@ -548,7 +548,7 @@ async def test_a_full_disk_is_reported_with_path_and_cause(tmp_path: Path, monke
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(pq, "write_table", full)
+    monkeypatch.setattr(pq.ParquetWriter, "write_table", full)
     one = Harness(tmp_path)
     task = one.start()
     await one.event("ready")

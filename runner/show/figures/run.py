@@ -126,7 +126,7 @@ def open_runs(directories: Sequence[Path]) -> list[Run]:
 
 def _open(directory: Path) -> Run:
     meta = read_meta(directory)
-    kept = record.read(directory)
+    kept = record._read_sample(directory)
     if kept.unreadable:
         raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")
     loaded = load_for_display(directory)

@@ -123,7 +123,7 @@ class Follower:
     def _read_all(self) -> None:
         run_dir = self.scene.run_dir
         self._known = set((run_dir / "telemetry").glob("part-*.parquet"))
-        found = record.read(run_dir)
+        found = record._read_sample(run_dir)
         if found.unreadable and not self.live:
             raise UserError(
                 f"{found.unreadable[0]}: not a record of this version; expected Parquet with the columns "
@@ -187,7 +187,7 @@ class Follower:
 
     def _end(self, outcome: dict[str, Any] | None) -> None:
         self._took(outcome)
-        complete = record.read(self.scene.run_dir)
+        complete = record._read_sample(self.scene.run_dir)
         if len(complete):
             frames = self._frames()
             self._load(frames, complete)

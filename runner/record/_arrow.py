@@ -1,0 +1,170 @@
+"""The Parquet format of a record, and the conversion between records and Arrow tables."""
+
+from __future__ import annotations
+
+import contextlib
+from itertools import chain
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner.record._columns import Integers, Record
+from vicinal.runner.record.files import complete
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from numpy.typing import NDArray
+
+# Column -> type, in file order. "category" is a dictionary-encoded string column.
+SCHEMA: Mapping[str, str] = {
+    "run": "category",
+    "agent": "category",
+    "epoch": "int64",  # increases when the agents restart the computation, such as after state loss
+    "round": "int64",
+    "time": "float64",  # Unix seconds, the agent's own clock
+    "name": "category",
+    "value": "float64",
+}
+# The number of rows in a Parquet row group, which is the smallest part of a file that can be read alone.
+GROUP_ROWS = 1 << 17
+# The key under which a file's metadata stores ``Record.thinned_from``.
+_THINNED_FROM = b"vicinal.thinned_from"
+# Writing is twice as fast without dictionaries for numbers and without statistics for strings and values.
+_OPTIONS = {
+    "compression": "zstd",
+    "use_dictionary": ["run", "agent", "name"],
+    "write_statistics": ["epoch", "round"],
+}
+
+
+class RecordError(Exception):
+    """Raised when a run's measurements cannot be written to disk. The message gives the path and
+    the cause.
+    """
+
+
+@contextlib.contextmanager
+def writing(path: Path) -> Iterator[Path]:
+    """Yield a temporary path that replaces ``path`` on success. Convert ``OSError`` to ``RecordError``."""
+    try:
+        with complete(path) as temporary:
+            yield temporary
+    except OSError as error:
+        raise RecordError(f"cannot write {path}: {error.strerror or error}") from error
+
+
+def write_pieces(pieces: Iterable[Record], path: Path) -> bool:
+    """Write the pieces of a record atomically to one file. Without pieces, write nothing and return False.
+
+    Raises:
+        RecordError: if the file cannot be written.
+    """
+    import pyarrow.parquet as pq
+
+    tables = map(_to_table, filter(len, pieces))
+    if (first := next(tables, None)) is None:
+        return False
+    with writing(path) as temporary, pq.ParquetWriter(temporary, first.schema, **_OPTIONS) as writer:
+        for table in chain([first], tables):
+            writer.write_table(table, GROUP_ROWS)
+    return True
+
+
+def open_file(path: Path) -> Any:
+    """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``.
+
+    Raises:
+        OSError, ValueError: if the file is unreadable, is not Parquet or has other columns.
+    """
+    import pyarrow.parquet as pq
+
+    file = pq.ParquetFile(path.absolute())
+    if file.schema_arrow.names != list(SCHEMA):
+        raise ValueError(f"{path}: expected the columns {', '.join(SCHEMA)}")
+    return file
+
+
+def read_group(file: Any, group: int) -> Record:
+    """Read one row group of an open Parquet file.
+
+    Raises:
+        OSError, ValueError: if the data is damaged.
+    """
+    table = file.read_row_group(group, use_threads=False)
+    if not table.num_rows:
+        return Record()
+    table = table.unify_dictionaries().combine_chunks()
+    thinned_from = (table.schema.metadata or {}).get(_THINNED_FROM)
+    agents, agent = _sorted_codes(table.column("agent").chunk(0))
+    names, name = _sorted_codes(table.column("name").chunk(0))
+    return Record(
+        run=str(table.column("run")[0].as_py()),
+        agents=agents,
+        names=names,
+        agent=agent,
+        epoch=_numbers(table.column("epoch").chunk(0)),
+        round=_numbers(table.column("round").chunk(0)),
+        time=_numbers(table.column("time").chunk(0)),
+        name=name,
+        value=_numbers(table.column("value").chunk(0)),
+        thinned_from=None if thinned_from is None else int(thinned_from),
+    )
+
+
+def _numbers(column: Any) -> NDArray[Any]:
+    """Convert an Arrow column to NumPy through its buffer.
+
+    pyarrow's own conversions import pandas if it is installed, which takes half a second.
+    """
+    # Fall back on pyarrow's conversion for nulls and unexpected types, which files from other tools may have.
+    if column.null_count or str(column.type) not in ("int32", "int64", "double"):
+        return np.asarray(column)
+    whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
+    return whole[column.offset :]
+
+
+def _sorted_codes(column: Any) -> tuple[tuple[str, ...], Integers]:
+    words: list[str] = column.dictionary.to_pylist()
+    order = sorted(range(len(words)), key=words.__getitem__)
+    rank = np.empty(len(words), np.int64)
+    rank[order] = np.arange(len(words))
+    return tuple(words[i] for i in order), rank[_numbers(column.indices)]
+
+
+def _to_table(record: Record) -> Any:
+    import pyarrow as pa
+
+    types = {
+        "category": pa.dictionary(pa.int32(), pa.string()),
+        "int64": pa.int64(),
+        "float64": pa.float64(),
+    }
+
+    def array(values: NDArray[Any]) -> Any:
+        # Build the Arrow array from raw buffers, because pyarrow's usual conversion would import pandas (see
+        # ``_numbers``).
+        buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
+        return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
+
+    def coded(words: Sequence[str], codes: Integers) -> Any:
+        texts = [word.encode() for word in words]
+        ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
+        dictionary = pa.StringArray.from_buffers(
+            len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts))
+        )
+        return pa.DictionaryArray.from_arrays(array(codes.astype(np.int32)), dictionary)
+
+    columns = {
+        "run": coded([record.run or ""], np.zeros(len(record), np.int64)),
+        "agent": coded(record.agents, record.agent),
+        "epoch": array(record.epoch),
+        "round": array(record.round),
+        "time": array(record.time),
+        "name": coded(record.names, record.name),
+        "value": array(record.value),
+    }
+    metadata = None if record.thinned_from is None else {_THINNED_FROM: str(record.thinned_from)}
+    schema = pa.schema([(column, types[kind]) for column, kind in SCHEMA.items()], metadata)
+    return pa.Table.from_arrays([columns[column] for column in SCHEMA], schema=schema)

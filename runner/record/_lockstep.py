@@ -1,0 +1,228 @@
+"""Record a lockstep run directly into columns, with the same rows as the telemetry of a networked run."""
+
+from __future__ import annotations
+
+import math
+import time
+from array import array
+from collections import deque
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.node.protocol.errors import AgentError
+from vicinal.runner.record import _thinning
+from vicinal.runner.record._columns import Record, concatenate, index_of
+from vicinal.runner.record.batch import MAX_COLUMNS, _is_name
+from vicinal.runner.record.parquet import PART_ROWS, ChunkWriter, RecordError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from pathlib import Path
+
+    from vicinal.node.protocol import AgentConfig, Say
+    from vicinal.node.protocol.block import BlockMessages, _Measure
+    from vicinal.node.protocol.numbers import Indices, Matrix
+
+Names = tuple[str, ...]
+# Buffered measurements are written after this many seconds, so that the page can follow a slow run.
+_FLUSH_SECONDS = 2.0
+
+
+@dataclass(slots=True)
+class _Agent:
+    """A recorded agent: its id, index and recording period, and the names and round of its last values."""
+
+    id: str
+    index: int
+    every: int
+    names: Names = ()
+    measured: int | None = None
+
+
+class _Buffer:
+    """Buffered measurements that share their names, with one entry per agent and round."""
+
+    def __init__(self) -> None:
+        self.agents, self.rounds, self.times, self.values = array("q"), array("q"), array("d"), array("d")
+
+    def to_record(self, run: str, agents: tuple[str, ...], names: Names) -> Record:
+        """Return the measurements as a record. ``agents`` holds the id for each agent index."""
+        order = sorted(range(len(names)), key=names.__getitem__)
+        indices = np.asarray(self.agents)
+        present = np.bincount(indices) > 0
+        return Record(
+            run,
+            tuple(agents[k] for k in np.flatnonzero(present).tolist()),
+            tuple(sorted(names)),
+            agent=(present.cumsum() - 1)[indices].repeat(len(names)),
+            epoch=np.zeros(len(self.values), np.int64),
+            round=np.asarray(self.rounds).repeat(len(names)),
+            time=np.asarray(self.times).repeat(len(names)),
+            name=np.tile(np.arange(len(names)), len(indices)),
+            value=np.asarray(self.values).reshape(-1, len(names)).take(order, axis=1).ravel(),
+        )
+
+
+class LockstepRecorder:
+    """Buffers the measurements of a lockstep run and writes them to the run directory in chunks.
+
+    Args:
+        parts: agent -> its configuration.
+        directory: the run directory, or None to record nothing.
+        thin: whether the record will be thinned. If so, a vectorised block is not asked for the rounds that
+            thinning would drop.
+        warn: called if the record cannot be written. The run then continues unrecorded.
+    """
+
+    def __init__(
+        self,
+        parts: Mapping[str, AgentConfig],
+        directory: Path | None,
+        thin: bool,
+        warn: Callable[[str], None],
+    ) -> None:
+        self._ids = tuple(sorted(i for i, part in parts.items() if part.record_every))
+        self._agents = [_Agent(i, k, parts[i].record_every) for k, i in enumerate(self._ids)]
+        self._same_period = len({agent.every for agent in self._agents}) == 1
+        self._thin, self._warn = thin, warn
+        self._writer: ChunkWriter | None = None
+        self._buffers: dict[Names, _Buffer] = {}
+        self._buffered, self._flushed_at = 0, time.monotonic()
+        # The positions of the recorded agents in the arrays of a vectorised block.
+        self._positions: Indices | None = None
+        # The names that all agents measured in the previous round, if that round was available as arrays.
+        self._shared: Names = ()
+        # The rounds and values recorded from arrays, and the round before which arrays need not be recorded.
+        self._rounds = self._values = self._skip_until = 0
+        # The latest skipped rounds, which are recorded after all if they turn out to be the last ones.
+        self._skipped: deque[tuple[int, _Measure]] = deque(maxlen=_thinning.TAIL)
+        self._thinned_from: int | None = None
+        if directory is not None and self._ids:
+            try:
+                self._writer = ChunkWriter(directory, parts[self._ids[0]].run)
+            except RecordError as error:
+                self._give_up(error)
+
+    def take(self, round_: int, spoken: BlockMessages) -> None:
+        """Record the previous round's measurements, which are attached to this round's messages.
+
+        Raises:
+            AgentError: if an agent records an invalid name or too many values.
+        """
+        if self._writer is None:
+            return
+        round_ = max(round_ - 1, 0)
+        measure = spoken._measure if self._same_period and round_ else None
+        if measure is not None and round_ < self._skip_until:
+            if len(self._skipped) == _thinning.TAIL and self._thinned_from is None:
+                self._thinned_from = self._skipped[0][0]
+            self._skipped.append((round_, measure))
+            return
+        if measure is None or not self._take_arrays(round_, measure, spoken.says):
+            self._end_arrays(round_)
+            self._take_messages(round_, spoken.says)
+        if self._buffered >= PART_ROWS or time.monotonic() - self._flushed_at >= _FLUSH_SECONDS:
+            self._flush()
+
+    def close(self) -> None:
+        """Write the measurements that are still buffered. This is called even if the run failed."""
+        self._append_skipped()
+        self._flush()
+
+    def _take_messages(self, round_: int, says: Mapping[str, Say]) -> None:
+        """Record one round agent by agent. ``Telemetry.add`` defines which rounds are due."""
+        now = time.time()
+        for agent in self._agents:
+            record = says[agent.id].record
+            if record is None or not all(map(math.isfinite, record.values())):
+                continue
+            names, previous, agent.measured = tuple(record), agent.measured, round_
+            if names != agent.names:
+                agent.names = names
+            elif (late := round_ % agent.every) and (previous is None or late >= round_ - previous):
+                continue
+            if names:
+                buffer = self._buffers.get(names) or self._add_buffer(names, agent.id)
+                buffer.agents.append(agent.index)
+                buffer.rounds.append(round_)
+                buffer.times.append(now)
+                buffer.values.extend(record.values())
+                self._buffered += len(names)
+
+    def _take_arrays(self, round_: int, measure: _Measure, says: Mapping[str, Say]) -> bool:
+        """Record one round of a vectorised block if all values are finite, and return whether they are."""
+        if self._positions is None:
+            self._positions = np.fromiter(map(index_of(list(says)).__getitem__, self._ids), np.intp)
+        names, values = self._evaluate(measure)
+        if not np.isfinite(values).all():
+            return False
+        every = self._agents[0].every
+        if names != self._shared:
+            self._end_arrays(round_)
+            self._shared = names
+            if every > 1:  # whether the round is due depends on each agent's previous measurement
+                self._take_messages(round_, says)
+                return True
+        if round_ % every == 0:
+            self._append(round_, names, values)
+            if self._thin and every == 1 and _thinning.is_long(self._rounds, self._values):
+                self._skip_until = _thinning.next_interval(round_)
+            self._rounds += 1
+            self._values += values.size
+        return True
+
+    def _end_arrays(self, round_: int) -> None:
+        """Finish a sequence of vectorised rounds with equal names, which ended just before ``round_``."""
+        if self._shared:
+            self._append_skipped()
+            if self._agents[0].every > 1:
+                for agent in self._agents:
+                    agent.names, agent.measured = self._shared, round_ - 1
+            self._shared, self._skip_until = (), 0
+
+    def _evaluate(self, measure: _Measure) -> tuple[Names, Matrix]:
+        """Return a block's measurement names, and their values with one row per recorded agent."""
+        columns = measure()
+        return tuple(columns), np.array([c[self._positions] for c in columns.values()], np.float64).T
+
+    def _append_skipped(self) -> None:
+        while self._skipped:
+            round_, measure = self._skipped.popleft()
+            names, values = self._evaluate(measure)
+            if np.isfinite(values).all():
+                self._append(round_, names, values)
+
+    def _append(self, round_: int, names: Names, values: Matrix) -> None:
+        buffer = self._buffers.get(names) or self._add_buffer(names, self._ids[0])
+        buffer.agents.frombytes(np.arange(len(values), dtype=np.int64).tobytes())
+        buffer.rounds += array("q", [round_]) * len(values)
+        buffer.times += array("d", [time.time()]) * len(values)
+        buffer.values.frombytes(values.tobytes())
+        self._buffered += values.size
+
+    def _add_buffer(self, names: Names, agent: str) -> _Buffer:
+        if len(names) > MAX_COLUMNS:
+            expected = f"at most {MAX_COLUMNS}, or record.every = 0"
+            raise AgentError(f"agent {agent}: {len(names)} measurements per round; expected {expected}")
+        for name in names:
+            if not _is_name(name):
+                expected = "a letter followed by at most 63 letters, digits, '_', '.' or '-'"
+                raise AgentError(f"agent {agent} records a measurement named {name!r}; expected {expected}")
+        return self._buffers.setdefault(names, _Buffer())
+
+    def _flush(self) -> None:
+        buffers, self._buffers = self._buffers, {}
+        self._buffered, self._flushed_at = 0, time.monotonic()
+        if buffers and self._writer is not None:
+            run = self._writer.run
+            record = concatenate([rows.to_record(run, self._ids, names) for names, rows in buffers.items()])
+            try:
+                self._writer._write_record(replace(record, thinned_from=self._thinned_from))
+            except RecordError as error:
+                self._give_up(error)
+
+    def _give_up(self, error: RecordError) -> None:
+        self._writer = None
+        self._warn(f"the record is incomplete: {error}; the run goes on unrecorded")

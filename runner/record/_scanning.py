@@ -1,0 +1,131 @@
+"""Read a record's Parquet files in sorted pieces, without holding the whole record in memory.
+
+Files hold rows in order of arrival, so their rounds may overlap. A first pass notes which rounds each row
+group holds. The rounds are then divided into windows with about equally many rows, and each window is read
+from the row groups that overlap it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass
+from functools import lru_cache
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.runner.record._arrow import open_file, read_group
+from vicinal.runner.record._columns import Record, concatenate, select, sort_rows
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from pathlib import Path
+
+    from numpy.typing import NDArray
+
+# A point in a run: (epoch, round).
+Position = tuple[int, int]
+# The number of quantiles that describe how a row group's rows are distributed over the rounds.
+_QUANTILES = 8
+
+
+def count_rows(files: Sequence[Path]) -> int:
+    """Return the number of rows in the valid files, from their metadata alone."""
+    rows = 0
+    for path in files:
+        with contextlib.suppress(OSError, ValueError), open_file(path) as file:
+            rows += file.metadata.num_rows
+    return rows
+
+
+def read_whole(files: Sequence[Path], unreadable: list[str]) -> Record:
+    """Read all rows in file order. Skip invalid files and append their paths to ``unreadable``."""
+    groups: list[Record] = []
+    for path in files:
+        try:
+            with open_file(path) as file:
+                groups += [read_group(file, k) for k in range(file.num_row_groups)]
+        except (OSError, ValueError):
+            unreadable.append(str(path))
+    return concatenate(groups)
+
+
+@dataclass(frozen=True, slots=True)
+class _RowGroup:
+    """The location and size of a Parquet row group, and quantiles of its rows' positions in the run."""
+
+    path: Path
+    number: int
+    rows: int
+    quantiles: list[Position]
+
+
+class SortedScan:
+    """An iterable of the sorted pieces of a record, without duplicate rows. No round is split.
+
+    Args:
+        files: the record's files, oldest first. Of duplicate rows, the newest is kept.
+        rows: the approximate number of rows in a piece.
+    Attributes:
+        unreadable: the paths of invalid files, which are skipped.
+    """
+
+    def __init__(self, files: Sequence[Path], rows: int) -> None:
+        self.unreadable: list[str] = []
+        self._rows = rows
+        self._groups: list[_RowGroup] = []
+        self._whole: Record | None = None
+        if count_rows(files) <= 2 * rows:
+            self._whole = sort_rows(read_whole(files, self.unreadable))
+            return
+        for path in files:
+            try:
+                self._groups += list(_describe_groups(path))
+            except (OSError, ValueError):
+                self.unreadable.append(str(path))
+
+    def __iter__(self) -> Iterator[Record]:
+        if self._whole is not None:
+            yield from filter(len, [self._whole])
+        open_cached = lru_cache(1)(open_file)
+        for start, stop in pairwise(self._divide()):
+            parts = []
+            for group in self._groups:
+                first, last = group.quantiles[0], group.quantiles[-1]
+                if first < stop and start <= last:
+                    part = read_group(open_cached(group.path), group.number)
+                    inside = start <= first and last < stop
+                    parts.append(
+                        part if inside else select(part, _before(part, stop) & ~_before(part, start))
+                    )
+            yield sort_rows(concatenate(parts))
+
+    def _divide(self) -> list[Position]:
+        """Return the ascending positions at which pieces start, followed by one beyond the last row."""
+        marks = sorted((at, group.rows / _QUANTILES) for group in self._groups for at in group.quantiles)
+        if not marks:
+            return []
+        bounds, rows = [marks[0][0]], 0.0
+        for position, weight in marks:
+            if rows >= self._rows and position > bounds[-1]:
+                bounds.append(position)
+                rows = 0.0
+            rows += weight
+        epoch, round_ = marks[-1][0]
+        return [*bounds, (epoch, round_ + 1)]
+
+
+def _describe_groups(path: Path) -> Iterator[_RowGroup]:
+    with open_file(path) as file:
+        for number in range(file.num_row_groups):
+            # Decode all columns, so that a damaged file is detected before any of its rows is used.
+            if rows := len(group := read_group(file, number)):
+                at = np.lexsort((group.round, group.epoch))[np.linspace(0, rows - 1, _QUANTILES, dtype=int)]
+                quantiles = zip(group.epoch[at].tolist(), group.round[at].tolist(), strict=True)
+                yield _RowGroup(path, number, rows, list(quantiles))
+
+
+def _before(record: Record, position: Position) -> NDArray[np.bool_]:
+    epoch, round_ = position
+    return np.where(record.epoch == epoch, record.round < round_, record.epoch < epoch)

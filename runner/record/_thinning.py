@@ -1,0 +1,108 @@
+"""Thin the record of a long run.
+
+Each epoch is kept whole until it has both ``FULL_ROUNDS`` recorded rounds and ``FULL_VALUES`` values. Later
+rounds are grouped into intervals whose length is 1 % of the round number. Each series (one measurement of one
+agent) keeps its first value in every interval and its last ``TAIL`` values. A run that is ten times as long
+therefore adds about 230 rounds. The rule depends only on the rows, so every execution mode gives the same
+record, and thinning twice changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import replace
+from functools import cache
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.runner.record._columns import Integers, Record, concatenate, select, sort_rows
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+FULL_ROUNDS, FULL_VALUES = 256, 250_000
+# The number of final values that each series keeps. Agents may record two more steps after their outcome.
+TAIL = 3
+
+
+def is_long(rounds: int, values: int) -> bool:
+    """Return whether thinning starts after this many recorded rounds and values."""
+    return rounds >= FULL_ROUNDS and values >= FULL_VALUES
+
+
+def next_interval(round_: int) -> int:
+    """Return the first round of the thinning interval that follows the one containing ``round_``."""
+    starts = _interval_starts()
+    return int(starts[starts.searchsorted(round_, "right")])
+
+
+def thin(pieces: Iterable[Record]) -> Record:
+    """Thin a record that is given as sorted, non-empty pieces of whole rounds."""
+    epochs: dict[int, _EpochThinner] = defaultdict(_EpochThinner)
+    for piece in pieces:
+        for start, stop in pairwise([*_run_starts(piece.epoch).tolist(), len(piece)]):
+            epochs[int(piece.epoch[start])].add(select(piece, slice(start, stop)))
+    return concatenate([part for epoch in epochs.values() for part in epoch.finish()])
+
+
+def describe(first_round: int) -> str:
+    """Return the notice that a record was thinned from the given round on."""
+    return (
+        f"the record is thinned: from round {first_round:,} on, it keeps rounds about 1 % apart and the last "
+        "ones; set record.every = 1 to keep all"
+    )
+
+
+class _EpochThinner:
+    """The rows that thinning keeps from one epoch of a record."""
+
+    def __init__(self) -> None:
+        self._head: list[Record] = []  # the rows before thinning starts
+        self._firsts: list[Record] = []  # the first value of each series in each interval
+        self._tail = Record()  # the latest values of each series
+        self._rounds = self._values = 0
+
+    def add(self, piece: Record) -> None:
+        """Process the next sorted rounds."""
+        starts = _run_starts(piece.round)
+        whole = max(FULL_ROUNDS - self._rounds, int(starts.searchsorted(FULL_VALUES - self._values)))
+        self._rounds += len(starts)
+        self._values += len(piece)
+        if whole >= len(starts):
+            self._head.append(piece)
+            return
+        if whole:
+            self._head.append(select(piece, slice(starts[whole])))
+        rows = concatenate([self._tail, select(piece, slice(starts[whole], None))])
+        series = rows.agent * len(rows.names) + rows.name
+        # NumPy sorts integers of up to 16 bits in linear time.
+        order = series.astype(np.min_scalar_type(series.max())).argsort(kind="stable")
+        series, interval = series[order], _interval_starts().searchsorted(rows.round, "right")[order]
+        first, last = np.ones((2, len(rows)), bool)
+        first[order[1:]] = (series[1:] != series[:-1]) | (interval[1:] != interval[:-1])
+        first[: len(self._tail)] = False
+        last[order[:-TAIL]] = series[TAIL:] != series[:-TAIL]
+        self._firsts.append(select(rows, first))
+        self._tail = select(rows, last)
+
+    def finish(self) -> list[Record]:
+        """Return the kept rows as sorted pieces."""
+        rest = sort_rows(concatenate([*self._firsts, self._tail]))
+        if rest.thinned_from is not None or sum(map(len, self._head)) + len(rest) < self._values:
+            rest = replace(rest, thinned_from=int(rest.round[0]))
+        return [*self._head, rest]
+
+
+def _run_starts(values: Integers) -> Integers:
+    """Return the index at which each run of equal values starts."""
+    return np.flatnonzero(np.append(True, values[1:] != values[:-1]))
+
+
+@cache
+def _interval_starts() -> Integers:
+    starts = [0]
+    while starts[-1] < 2**53:  # the limit on round numbers
+        starts.append(starts[-1] + max(1, starts[-1] // 100))
+    return np.array(starts, np.int64)
