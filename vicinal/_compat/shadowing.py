@@ -14,8 +14,8 @@ _UNDEFINED: Any = object()
 
 
 def _read_by_vicinal(*also: str) -> bool:
-    """Return whether the code that invoked the calling descriptor belongs to the ``vicinal`` package, or to one
-    of the modules named in ``also``.
+    """Return whether the code that invoked the calling descriptor belongs to the ``vicinal`` package, or to
+    one of the modules named in ``also``.
     """
     reader = str(sys._getframe(2).f_globals.get("__name__"))
     return reader.startswith("vicinal.") or reader in also
