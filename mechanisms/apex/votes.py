@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.apex._scaling import rescale
+from vicinal.mechanisms.apex._certificates import certify
+from vicinal.mechanisms.apex._scaling import is_revised, rescale
 from vicinal.mechanisms.apex.agent import drawn
 from vicinal.mechanisms.apex.ballot import Certificate, VotingMenu
 from vicinal.mechanisms.apex.units import UNIT, beginning, following, normalised
@@ -36,6 +37,7 @@ class VotingReplay:
         bids: Mapping[str, Sequence[int]],
     ) -> None:
         self.agents = sorted(own)
+        self._index = {agent: k for k, agent in enumerate(self.agents)}
         self.terms, self.beta = terms_of(rules, len(own))
         self._rules, self.certified = rescale(rules), self.terms.rounds
         self._rows = np.array([normalised(own[i]["scores"]) for i in self.agents], np.int64)
@@ -45,6 +47,7 @@ class VotingReplay:
         exponents = totals / float(UNIT) ** 2 / self.beta
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
+        self._mean: Vector = self.lotteries.mean(axis=0)
 
     @property
     def budget(self) -> float:
@@ -53,8 +56,7 @@ class VotingReplay:
 
     def lottery(self, agent: str) -> Vector:
         """Return the mean lottery, which is the same for all voters."""
-        found: Vector = self.lotteries.mean(axis=0)
-        return found
+        return self._mean.copy()
 
     def drawn(self, agent: str, number: float) -> int:
         """Sample the winning alternative, given a uniform random number in [0, 1)."""
@@ -74,7 +76,7 @@ class VotingReplay:
         The voter makes the best affordable constant bid for the utilities that it reports.
         """
         menu, true = self.menu(agent), self.utilities(agent)
-        row = np.array(strategy.report(tuple(self._rows[self.agents.index(agent)].tolist()))) / UNIT
+        row = np.array(strategy.report(tuple(self._rows[self._index[agent]].tolist()))) / UNIT
         bid = strategy.price(menu.affordable(row, self.budget), 1)
         return menu.worth(row, bid, true, self.budget)
 
@@ -91,12 +93,12 @@ class VotingReplay:
 
     def utilities(self, agent: str) -> Vector:
         """Return an agent's utility for each alternative, scaled to lie between 0 and 1."""
-        found: Vector = self._rows[self.agents.index(agent)] / UNIT
+        found: Vector = self._rows[self._index[agent]] / UNIT
         return found
 
     def menu(self, agent: str) -> VotingMenu:
         """Return the lotteries that an agent could have bought, with the other bids fixed."""
-        k = self.agents.index(agent)
+        k = self._index[agent]
         return VotingMenu(
             self._totals.astype(float),
             np.multiply.outer(self._bids[k], self._rows[k]).astype(float),
@@ -105,7 +107,7 @@ class VotingReplay:
 
     def spent(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
-        k = self.agents.index(agent)
+        k = self._index[agent]
         return float(self.menu(agent).reporting(self.utilities(agent), self._bids[k] / UNIT)[1].sum())
 
     def had(self, agent: str) -> float:
@@ -114,8 +116,14 @@ class VotingReplay:
 
     def certificate(self, agent: str) -> Certificate:
         """Return the bounds on an agent's gain from deviating."""
-        return self.menu(agent).certificate(
-            self.utilities(agent), self.had(agent), self.budget, self.terms.cap
+        k, totals = [self._index[agent]], self._totals.astype(float)
+        bids, rows, revised = (
+            self._bids[k].astype(float),
+            self._rows[k].astype(float),
+            is_revised(self._rules),
+        )
+        return next(
+            certify(totals, bids, rows, rows, [self.had(agent)], self.terms, self.beta, revised=revised)
         )
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
@@ -126,7 +134,7 @@ class VotingReplay:
         various sizes to the true utilities.
         """
         menu, true, had = self.menu(agent), self.utilities(agent), self.had(agent)
-        rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
+        rng, only = np.random.default_rng([seed, self._index[agent]]), np.eye(len(true))
         rows = [*only, *(1.0 - only)]
         while len(rows) < tries:
             rows.append(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5, 2.0)))

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex import ballot
+from vicinal.mechanisms.apex._certificates import certify
 from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
 from vicinal.mechanisms.apex.agent import ApexResult, deciding, drawn, rounds_of
 from vicinal.mechanisms.apex.bidding import BiddingRules, TokenBudget, bidder
@@ -18,7 +19,7 @@ from vicinal.mechanisms.apex.units import LARGEST, UNIT, chance, normalised
 from vicinal.mechanisms.apex.waves import Schedule, waves
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
+    from collections.abc import Callable, Generator, Mapping, Sequence
 
     from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.mechanisms.apex.units import Row
@@ -66,14 +67,13 @@ class Voter:
     def __init__(self, row: Row, true: Row, beta: float, purse: TokenBudget, cap: float) -> None:
         self._row, self._true, self._beta, self.purse = row, [u / UNIT for u in true], beta, purse
         self._most = math.ceil(cap * UNIT) * UNIT
-        self._parts: list[Row] = []
 
     def put(self) -> Row:
         """Return this voter's contribution to the next round: its reported utilities times its bid."""
-        bid = self.purse.bid()
-        part = tuple(bid * u for u in self._row)
-        self._parts.append(part)
-        return part
+        return self._weighted(self.purse.bid())
+
+    def _weighted(self, bid: int) -> Row:
+        return tuple([bid * u for u in self._row])
 
     def join(self, parts: Sequence[Row]) -> Row:
         """Add the bid-weighted utilities of this voter and of its subtrees, for each alternative."""
@@ -87,7 +87,7 @@ class Voter:
         """Compute a round's lottery, and record this voter's charge."""
         t = len(self.purse.charges)
         lottery = ballot.chances(total, self._beta)
-        cost = ballot.charge(total, self._parts[t], self._beta, lottery)
+        cost = ballot.charge(total, self._weighted(self.purse.bids[t]), self._beta, lottery)
         self.purse.charged(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
         found = {f"chance.{k}": x for k, x in enumerate(lottery)}
         unit = self.purse.unit
@@ -123,39 +123,68 @@ class Vote:
         """Run all bidding rounds."""
         rules = self.part.contract
         self._terms, self._beta = terms, beta = terms_of(rules, tree.agents)
-        self._purse = TokenBudget(
-            terms,
-            bidder(rules["rule"]),
-            lambda bid: ballot.ceiling(bid, beta),
-            lambda tokens: ballot.highest(tokens, beta),
-            *self._bend,
-        )
+        self._purse = _open_budget(rules["rule"], terms, beta, *self._bend)
         voter = Voter(self._row, self._true, beta, self._purse, terms.cap)
-        facts = {"N": float(tree.agents), "diameter": float(tree.diameter), "beta": terms.unit * beta}
+        facts = _facts(tree, terms.unit * beta)
         schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.patient)
         said = json.dumps(rescale(rules), sort_keys=True)
-        return waves(self.part.agent, tree, schedule, said, voter, facts, resume)
+        return waves(self.part.agent, tree, schedule, said, voter, facts, resume, _packed=True)
 
     def end(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
-        terms, beta, purse = self._terms, self._beta, self._purse
-        lotteries = [ballot.chances(total, beta) for total in summed.totals]
-        mean = tuple(math.fsum(column) / len(lotteries) for column in zip(*lotteries, strict=True))
-        had, budget = math.fsum(purse.utilities), terms.budget * terms.rounds
-        own = np.multiply.outer(np.array(purse.bids, float), np.array(self._row, float))
-        menu = ballot.VotingMenu(np.array(summed.totals, float), own, beta)
-        found = menu.certificate(np.array(self._true) / UNIT, had, budget, terms.cap)
+        rules, purse = self.part.rules, self._purse
+        build, had = _result_builder(rules, tree, summed), math.fsum(purse.utilities)
+        totals = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
+        bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
+        (found,) = certify(
+            totals, bids, reported, true, [had], self._terms, self._beta, revised=is_revised(rules)
+        )
+        return build(purse.bids, had, purse.spent, found)
+
+
+def _open_budget(
+    rule: str, terms: BiddingRules, beta: float, *bend: Callable[[float, int], float]
+) -> TokenBudget:
+    """Create a voter's token account with the named bidding rule."""
+    return TokenBudget(
+        terms,
+        bidder(rule),
+        lambda bid: ballot.ceiling(bid, beta),
+        lambda tokens: ballot.highest(tokens, beta),
+        *bend,
+    )
+
+
+def _facts(tree: ConvergecastResult, beta: float) -> dict[str, float]:
+    """Return the constants that a voter records before its first bid."""
+    return {"N": float(tree.agents), "diameter": float(tree.diameter), "beta": beta}
+
+
+def _result_builder(
+    rules: Mapping[str, Any], tree: ConvergecastResult, summed: WaveTotals
+) -> Callable[[Sequence[int], float, float, ballot.Certificate], ApexResult]:
+    """Compute the outcome that all voters share. Return a function that builds one voter's result from its
+    bids, total utility, total charge and certificate.
+    """
+    terms, beta = terms_of(rules, tree.agents)
+    lotteries = np.empty((len(summed.totals[0]), len(summed.totals)))
+    for t, total in enumerate(summed.totals):
+        lotteries[:, t] = ballot.chances(total, beta)
+    mean = tuple(math.fsum(column.tolist()) / len(column) for column in lotteries)
+    winner, budget = drawn(mean, chance(summed.mark, rules["draw"])), terms.budget * terms.rounds
+
+    def build(bids: Sequence[int], had: float, spent: float, found: ballot.Certificate) -> ApexResult:
         return ApexResult(
             allocation=mean,
-            drawn=drawn(mean, chance(summed.mark, self.part.contract["draw"])),
+            drawn=winner,
             utility=had / terms.rounds,
-            spent=terms.unit * purse.spent,
+            spent=terms.unit * spent,
             budget=terms.unit * budget,
             regret=found.regret,
             bound=found.bound,
             best=terms.unit * found.bid,
             certified=terms.rounds,
-            bids=tuple(purse.bids),
+            bids=tuple(bids),
             beta=terms.unit * beta,
             mark=summed.mark.hex(),
             alarm=summed.alarm,
@@ -164,6 +193,8 @@ class Vote:
             play_rounds=terms.rounds,
             satisfied=summed.alarm is None,
         )
+
+    return build
 
 
 def voting(

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+from vicinal.mechanisms.apex._history import PackedRows
 from vicinal.mechanisms.apex.units import beginning, following
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import COUNT, ID, integer, row
@@ -130,7 +131,7 @@ class WaveTotals:
         alarm: the first inconsistency that any agent found, or None.
     """
 
-    totals: tuple[Sum, ...]
+    totals: Sequence[Sum]
     mark: bytes
     alarm: Alarm | None
 
@@ -145,6 +146,8 @@ def waves(
     resume: Snapshot | None = None,
     alarm: Alarm | None = None,
     kind: str = "apex",
+    *,
+    _packed: bool = False,
 ) -> Generator[Say, Heard, WaveTotals]:
     """Aggregate all contributions in every round, and check that all agents receive the same total.
 
@@ -162,9 +165,10 @@ def waves(
         facts: measurements to record with the first step.
         alarm: an alarm carried over from an earlier aggregation.
         kind: the message kind.
+        _packed: whether to store totals compactly. They must consist of non-negative 64-bit integers.
     """
     up, down = schedule.depth - tree.hops, schedule.depth + tree.hops
-    begin, below, totals = 0, (), list[Any]()
+    begin, below, totals = 0, (), PackedRows() if _packed else list[Any]()
     # Track evidence of tampering with the bid totals. `strange` maps each child in the tree to the first
     # round in which it forwarded a wrong total. `parted` holds the neighbours whose hash of all totals
     # differs from ours.
@@ -172,9 +176,16 @@ def waves(
     mark, measured = beginning(rules) if isinstance(rules, str) else rules, facts
     if resume is not None:
         begin, below, known, alarm = resume
-        totals = list(known)
+        totals.extend(known)
     for step in range(schedule.steps):
-        state = (step, below, tuple(totals), alarm) if step % SNAPSHOT == 0 else None
+        state = None
+        if step % SNAPSHOT == 0:
+            state = (
+                step,
+                below,
+                totals.snapshot() if isinstance(totals, PackedRows) else tuple(totals),
+                alarm,
+            )
         settled = schedule.at(step, 2 * schedule.depth)
         if settled is not None:
             mark, measured = following(mark, settled, totals[settled]), player.settle(totals[settled])
@@ -222,7 +233,7 @@ def waves(
                     alarm = _first(alarm, (newest, APART, *sorted((me, j))))
             elif theirs == mark and strange.get(j, newest + 1) <= newest:
                 alarm = _first(alarm, (strange.pop(j), FALSE, j, me))
-    return WaveTotals(tuple(totals), mark, alarm)
+    return WaveTotals(totals if _packed else tuple(totals), mark, alarm)
 
 
 def _first(one: Alarm | None, other: Any) -> Alarm | None:

@@ -46,6 +46,7 @@ _TOGETHER: Mapping[str, str] = {
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
     "convex.agent:clearing": "convex._block",
+    "apex.voting:voting": "apex._block",
 }
 # These protocols begin by counting the agents, and each process then sends a list of its agents' ids. The
 # bound on message size must leave room for that list.

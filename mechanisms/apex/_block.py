@@ -1,0 +1,118 @@
+"""The vectorised form of the protocol ``voting``, for a process that holds all voters.
+
+Messages, measurements and results are bit-identical to those of ``voting``. Sums of integers do not depend
+on their order, so the sum of a subtree is computed only if an observer reads the message that carries it.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._certificates import certify
+from vicinal.mechanisms.apex._scaling import is_revised, rescale
+from vicinal.mechanisms.apex._voter_arrays import VoterArrays, sum_columns
+from vicinal.mechanisms.apex.bidding import RULES
+from vicinal.mechanisms.apex.units import UNIT, beginning, following, normalised
+from vicinal.mechanisms.apex.voting import _facts, _result_builder, terms_of, voting
+from vicinal.mechanisms.apex.waves import Schedule, WaveTotals
+from vicinal.node.consensus.spanning_tree import tree_sum
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, one_by_one
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.apex.agent import ApexResult
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.block import Block
+    from vicinal.node.protocol.numbers import Matrix
+
+
+def fits(part: AgentConfig) -> bool:
+    """Return whether the vectorised implementation supports this voter's bidding rule."""
+    return part.rules["rule"] in RULES and bool(part.in_neighbours)
+
+
+def longest(part: AgentConfig, agents: int) -> None:
+    """Return no bound on the message size, so that hosts with only some of the voters do not group them."""
+
+
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run a vote. If ``parts`` is not one whole connected network, each voter runs its own protocol."""
+    hears = {i: parts[i].in_neighbours for i in sorted(parts)}
+    trees = yield from one_by_one({i: tree_sum(i, ()) for i in hears}, hears)
+    if any(trees[i].agents != len(parts) or not all(j in parts for j in near) for i, near in hears.items()):
+        protocols = {i: voting(parts[i], (trees[i].pack(), None, None)) for i in hears}
+        return (yield from one_by_one(protocols, hears, validate=True))
+    return (yield from _Vote(parts, {i: trees[i] for i in hears}).run())
+
+
+class _Vote:
+    """The bidding rounds of all voters, on the timetable of ``waves``."""
+
+    def __init__(
+        self, parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
+    ) -> None:
+        self._index, self._trees = {i: k for k, i in enumerate(trees)}, list(trees.values())
+        self._rules = rules = next(iter(parts.values())).rules
+        self._terms, self._beta = terms, beta = terms_of(rules, len(parts))
+        rows = [normalised(parts[i].private["scores"]) for i in trees]
+        self._voters = VoterArrays(rows, rules["rule"], terms, beta)
+        self._schedule = Schedule(terms.rounds, terms.lag, self._trees[0].depth, terms.patient)
+        self._mark = beginning(json.dumps(rescale(rules), sort_keys=True))
+        self._levels: list[list[AgentId]] = [[] for _ in range(self._schedule.depth + 1)]
+        for i, tree in trees.items():
+            self._levels[tree.hops].append(i)
+
+    def run(self) -> Block:
+        """Yield the messages of every step, and return each voter's result."""
+        schedule, voters, unit, depth = self._schedule, self._voters, self._terms.unit, self._schedule.depth
+        facts = _facts(self._trees[0], unit * self._beta)
+        names = (*(f"chance.{k}" for k in range(len(voters.rows))), "bid", "charge")
+        for step in range(schedule.steps):
+            measured = None if step else (tuple(facts), np.tile([*facts.values()], (len(self._index), 1)))
+            if (t := schedule.at(step, 2 * depth)) is not None:
+                self._mark = following(self._mark, t, voters.totals[t])
+                values = np.empty((len(self._index), len(names)))
+                values[:, :-2] = voters.settle(t)
+                values[:, -2], values[:, -1] = unit * voters.bids[t] / UNIT, unit * voters.charges[t]
+                measured = names, values
+            if schedule.at(step, 0) is not None:
+                voters.bid()
+            senders: list[AgentId] = []
+            for hops in range(1, depth + 1):
+                if schedule.at(step, depth - hops) is not None:
+                    senders += self._levels[hops]
+            says = MemberMessages(self._index, partial(self._message, step, measured))
+            yield BlockMessages("apex", says, senders)
+        return self._results()
+
+    def _message(self, step: int, measured: tuple[tuple[str, ...], Matrix] | None, k: int) -> Say:
+        tree, voters, to = self._trees[k], self._voters, {}
+        up, down = (self._schedule.at(step, tree.depth + hops) for hops in (-tree.hops, tree.hops))
+        if up is not None and tree.parent is not None:
+            subtree = [k]
+            for member in subtree:
+                subtree.extend(self._index[j] for j in self._trees[member].children)
+            to[tree.parent] = tuple((voters.rows[:, subtree] @ voters.bids[up, subtree]).tolist())
+        record = None if measured is None else dict(zip(measured[0], measured[1][k].tolist(), strict=True))
+        return Say(
+            (None if down is None else voters.totals[down], self._mark, None), to, "apex", record=record
+        )
+
+    def _results(self) -> dict[AgentId, ApexResult]:
+        voters, terms, beta = self._voters, self._terms, self._beta
+        summed = WaveTotals(voters.totals, self._mark, None)
+        build = _result_builder(self._rules, self._trees[0], summed)
+        realised, spent = sum_columns(voters.utilities).tolist(), sum_columns(voters.charges).tolist()
+        totals, bids, rows = (np.array(x, float) for x in (voters.totals, voters.bids.T, voters.rows.T))
+        certificates = certify(
+            totals, bids, rows, rows, realised, terms, beta, revised=is_revised(self._rules)
+        )
+        results = map(build, voters.bids.T.tolist(), realised, spent, certificates)
+        return dict(zip(self._index, results, strict=True))

@@ -1,0 +1,118 @@
+"""Bound the gain from deviating for many voters at once; see ``SmoothVotingMenu.certificate`` for the bound.
+
+A voter's certificate has the same bits whether it is computed alone or in a batch. The code therefore uses
+only element-wise operations and sums within one voter's data, and no matrix products.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.apex.ballot import LOWEST, Certificate, VotingMenu
+from vicinal.mechanisms.apex.units import UNIT
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.mechanisms.apex.bidding import BiddingRules
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+# The number of (voter, alternative, round) entries in a batch. Arrays of this size fit the processor's cache.
+_BATCH = 1 << 15
+# The search for the bid that spends the budget ends when a step changes the bid by less than this fraction.
+_PRECISION = 1e-12
+# Later steps of the search bisect, so that it ends even if rounding errors dominate the charges.
+_NEWTON_STEPS = 12
+
+
+def certify(
+    totals: Matrix,
+    bids: Matrix,
+    reported: Matrix,
+    true: Matrix,
+    realised: Sequence[float],
+    terms: BiddingRules,
+    beta: float,
+    *,
+    revised: bool,
+) -> Iterator[Certificate]:
+    """Yield each voter's certificate.
+
+    Args:
+        totals: (rounds, alternatives) the sums over all voters, in units of 1 / UNIT^2.
+        bids: (voters, rounds) the bids, in units of 1 / UNIT.
+        reported, true: (voters, alternatives) the utilities, from 0 to UNIT.
+        realised: each voter's total utility.
+        revised: False selects the slower search of version 0.1, which reproduces its results exactly.
+    """
+    budget, size = terms.budget * terms.rounds, max(1, _BATCH // totals.size)
+    if not revised:
+        for k, had in enumerate(realised):
+            menu = VotingMenu(totals, np.multiply.outer(bids[k], reported[k]), beta)
+            yield menu.certificate(true[k] / UNIT, had, budget, terms.cap)
+        return
+    for first in range(0, len(bids), size):
+        batch = slice(first, first + size)
+        menus = _Menus(totals, bids[batch], reported[batch], true[batch] / UNIT, beta)
+        bid, utility, cost = menus.spend(budget, np.median(bids[batch], axis=1) / UNIT)
+        bound = (utility + (budget - cost) / bid - realised[batch]) / terms.rounds
+        capped = bid > terms.cap
+        bid[capped] = terms.cap
+        utility[capped] = menus.evaluate(capped, bid[capped])[0]
+        fields = np.column_stack(((utility - realised[batch]) / terms.rounds, bound, bid))
+        fields[~true[batch].any(axis=1)] = 0.0
+        yield from (Certificate(*row) for row in fields.tolist())
+
+
+class _Menus:
+    """The utility and the charges that each of several voters would get from a constant truthful bid."""
+
+    def __init__(self, totals: Matrix, bids: Matrix, reported: Matrix, true: Matrix, beta: float) -> None:
+        # The axes are (voter, alternative, round). A fixed memory layout fixes the order of summation.
+        others = np.multiply(reported[:, :, None], -bids[:, None, :], order="C")
+        others += totals.T
+        others /= float(UNIT) * UNIT * beta
+        others -= others.max(axis=1, keepdims=True)
+        self._others, self._true, self._beta = others, true[:, :, None], beta
+        self._log_sums = np.log(np.exp(others).sum(axis=1))
+
+    def evaluate(self, voters: Any, bid: Vector) -> tuple[Vector, Vector, Vector]:
+        """Return the total utility, the total charge and the charge's derivative with respect to the bid.
+
+        ``voters`` is a mask or an array of indices, and ``bid`` has one entry for each selected voter.
+        """
+        true, weights = self._true[voters], self._others[voters]
+        weights += true * (bid / self._beta)[:, None, None]
+        top = weights.max(axis=1)
+        weights -= top[:, None]
+        whole = np.exp(weights, out=weights).sum(axis=1)
+        mean = np.multiply(weights, true, out=weights).sum(axis=1) / whole
+        variance = np.multiply(weights, true, out=weights).sum(axis=1) / whole - mean * mean
+        costs = self._beta * (self._log_sums[voters] - top - np.log(whole)) + bid[:, None] * mean
+        return mean.sum(axis=1), costs.sum(axis=1), variance.sum(axis=1) * bid / self._beta
+
+    def spend(self, budget: float, guess: Vector) -> tuple[Vector, Vector, Vector]:
+        """Return each voter's largest affordable constant bid, with its total utility and total charge.
+
+        Charges are nearly quadratic in the bid, so Newton's method on their logarithms needs about four
+        steps. A step that leaves the bracket is replaced by bisection.
+        """
+        low, high = np.full(len(guess), LOWEST), np.full(len(guess), VotingMenu.highest)
+        best = high.copy()
+        utility, cost, _ = self.evaluate(np.arange(len(guess)), best)
+        active = np.flatnonzero(cost > budget)
+        bid, steps = np.clip(guess, low, high)[active], 0
+        while active.size:
+            utility[active], spent, slope = self.evaluate(active, bid)
+            best[active], cost[active] = bid, spent
+            low[active] = below = np.where(spent <= budget, bid, low[active])
+            high[active] = above = np.where(spent <= budget, high[active], bid)
+            with np.errstate(all="ignore"):  # a step that is not finite fails the test below
+                newton = bid * np.exp(np.log(budget / spent) * spent / (bid * slope))
+            usable = (below <= newton) & (newton <= above) & (spent > 0.01 * budget) & (steps < _NEWTON_STEPS)
+            following = np.where(usable, newton, np.sqrt(below * above))
+            moving = np.abs(following - bid) > _PRECISION * bid
+            active, bid, steps = active[moving], following[moving], steps + 1
+        return best, utility, cost

@@ -1,0 +1,44 @@
+"""Compact storage for the totals of a vote, which every voter keeps until the last round."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.apex.units import Row
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+
+class PackedRows(Sequence[Row]):
+    """A growing list of rows of non-negative integers. Each integer takes 8 bytes instead of a tuple's 40."""
+
+    def __init__(self) -> None:
+        self._rows: list[bytes] = []
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice):
+            return tuple(map(_unpack, self._rows[index]))
+        return _unpack(self._rows[index])
+
+    def append(self, row: Row | bytes) -> None:
+        """Add a row, given as integers or as an item of ``snapshot``."""
+        self._rows.append(row if isinstance(row, bytes) else struct.pack(f"<{len(row)}Q", *row))
+
+    def extend(self, rows: Iterable[Row | bytes]) -> None:
+        """Add the rows of a snapshot. Snapshots written by version 0.1 hold tuples instead of bytes."""
+        for row in rows:
+            self.append(row)
+
+    def snapshot(self) -> tuple[bytes, ...]:
+        """Return each row as little-endian 64-bit integers, without copying the data."""
+        return tuple(self._rows)
+
+
+def _unpack(row: bytes) -> Row:
+    return struct.unpack(f"<{len(row) // 8}Q", row)

@@ -1,0 +1,111 @@
+"""The bids and charges of all voters as arrays, bit-identical to ``TokenBudget`` and ``ballot.charge``.
+
+Exponentials, logarithms, powers and sums go through ``math``, because NumPy's may differ in the last bit.
+"""
+
+from __future__ import annotations
+
+import math
+from itertools import repeat
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.apex import ballot
+from vicinal.mechanisms.apex.bidding import LOWEST, Root
+from vicinal.mechanisms.apex.units import UNIT
+from vicinal.mechanisms.apex.voting import _open_budget
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.mechanisms.apex.bidding import BiddingRules
+    from vicinal.mechanisms.apex.units import Row
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+_SQUARE = float(UNIT) * UNIT
+
+
+class VoterArrays:
+    """The state of all voters in a vote. The default bidding rule is vectorised; others run voter by voter.
+
+    Attributes:
+        rows: (alternatives, voters) the utilities, from 0 to UNIT.
+        bids, charges, utilities: (rounds, voters) the history, filled in as rounds start and settle.
+        totals: the bid-weighted sum of utilities in each round that has started.
+    """
+
+    def __init__(self, rows: Sequence[Row], rule: str, terms: BiddingRules, beta: float) -> None:
+        self.rows = np.array(rows, np.int64).T.copy()
+        shape = terms.rounds, len(rows)
+        self.bids, self.charges, self.utilities = np.zeros(shape, np.int64), np.zeros(shape), np.zeros(shape)
+        self.totals: list[Row] = []
+        self._terms, self._beta = terms, beta
+        self._budgets = [] if rule == "root" else [_open_budget(rule, terms, beta) for _ in rows]
+        self._wanted: Vector = np.full(len(rows), min(max(terms.start, LOWEST), terms.cap))
+        # The sum and the number of the charges that the bidding rule has processed.
+        self._spent, self._counted = np.zeros(len(rows)), 0
+
+    def bid(self) -> None:
+        """Start the next round: compute every voter's bid, and the total."""
+        t = len(self.totals)
+        self.bids[t] = [budget.bid() for budget in self._budgets] or self._root_bids(t)
+        self.totals.append(tuple((self.rows @ self.bids[t]).tolist()))
+
+    def settle(self, t: int) -> list[float]:
+        """Charge every voter for round ``t``, and return that round's lottery.
+
+        Raises:
+            ArithmeticError: if a charge is negative beyond rounding error.
+        """
+        total, beta, own = self.totals[t], self._beta, self.rows * self.bids[t]
+        lottery, top = ballot.chances(total, beta), max(total)
+        chance = np.array(lottery)[:, None]
+        without = (np.array(total, np.int64)[:, None] - top - own) / _SQUARE / beta
+        high = without.max(axis=0)
+        rest = high + _apply(math.log, sum_columns(_apply(math.exp, without - high)))
+        whole = math.log(math.fsum(math.exp((s - top) / _SQUARE / beta) for s in total))
+        charges = beta * (rest - whole) + sum_columns(own * chance) / _SQUARE
+        if charges.min() < -ballot.ROUNDING:
+            raise ArithmeticError(f"a charge of {charges.min()}; expected none below 0")
+        self.charges[t] = np.where(charges > 0.0, charges, 0.0)
+        self.utilities[t] = sum_columns(self.rows / UNIT * chance)
+        for k, budget in enumerate(self._budgets):
+            budget.charged(self.charges.item(t, k), self.utilities.item(t, k))
+        return lottery
+
+    def _root_bids(self, t: int) -> Vector:
+        """Return the bids of round ``t`` under the rule ``Root``, reduced to fit the remaining tokens."""
+        terms, beta = self._terms, self._beta
+        budget, lag = terms.budget * terms.rounds, terms.lag_of(t)
+        if t - lag >= self._counted:
+            charge = self.charges[self._counted]
+            self._spent += charge
+            self._counted += 1
+            step = (Root.eta if terms.eta is None else terms.eta) / lag
+            per_round = (budget - self._spent) / (terms.rounds - self._counted)
+            aim = np.clip(per_round, 0.5 * terms.budget, 2.0 * terms.budget)
+            factor = _apply(math.pow, aim / np.maximum(charge, 1e-9 * aim), 0.5 * step)
+            self._wanted = np.clip(self._wanted * np.clip(factor, 0.5, 2.0), LOWEST, terms.cap)
+        remaining, pending = budget - self._spent, self.bids[self._counted : t] / UNIT
+        risks, left = np.minimum(pending, pending * pending / (8.0 * beta)), remaining / lag
+        # Exact sums are slow. Take them only where the unsettled bids might limit this one.
+        tight = remaining - 1.001 * risks.sum(axis=0) < left
+        left[tight] = np.minimum(remaining[tight] - sum_columns(risks[:, tight]), left[tight])
+        left = np.maximum(left, 0.0)
+        bids: Vector = np.floor(np.minimum(self._wanted, np.maximum(left, np.sqrt(8.0 * beta * left))) * UNIT)
+        return bids
+
+
+def sum_columns(values: Matrix) -> Vector:
+    """Return the correctly rounded sum of each column."""
+    if not len(values):
+        return np.zeros(values.shape[1])
+    return np.fromiter(
+        map(math.fsum, zip(*(row.data for row in values), strict=True)), float, values.shape[1]
+    )
+
+
+def _apply(function: Callable[..., float], values: Any, *constants: float) -> Any:
+    results = map(function, values.ravel().data, *map(repeat, constants))
+    return np.fromiter(results, float, values.size).reshape(values.shape)
