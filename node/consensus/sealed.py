@@ -5,7 +5,8 @@ from __future__ import annotations
 import hashlib
 import hmac
 import itertools
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus.survey import MOST_AGENTS, survey
@@ -18,9 +19,24 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.routes import Routes
 
 Record = tuple[Any, ...]
-Held = dict[str, Record]  # keyed by the record's repr
-Records = dict[AgentId, Held]
+Held = dict[AgentId, Any]  # one field of each agent's record
 DIGEST = hashlib.sha256().digest_size
+_SCALARS = frozenset((type(None), bool, int, float, str, bytes))
+
+
+@dataclass(frozen=True, slots=True)
+class Records:
+    """The commitments or revealed values that an agent has received, stored by field to save memory.
+
+    Attributes:
+        digests: each agent's commitment, or the nonce that opens it.
+        values: each agent's revealed value; empty for commitments.
+        equivocated: the agents of which a second, different record has arrived.
+    """
+
+    digests: Held = field(default_factory=dict)
+    values: Held = field(default_factory=dict)
+    equivocated: set[AgentId] = field(default_factory=set)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +89,7 @@ def sealed(
         TypeError: if the value has an unsupported type.
     """
     own = _bound(me, value, secret, context)
-    seals: Records = {}
+    seals = Records()
     yield from _flood(me, own.record, seals, rounds, "sealing")
     return (yield from own.opened(seals, agents, rounds, accepts))
 
@@ -91,7 +107,7 @@ def surveyed(
         The routes, and the protocol for the reveal phase, which takes as many rounds as the diameter. All
             agents have committed by then.
     """
-    own, seals = _bound(me, value, secret, context), dict[AgentId, Held]()
+    own, seals = _bound(me, value, secret, context), Records()
     routes: Routes = yield from together(
         lambda _: survey(me), lambda _: _spread(me, own.record, seals, "sealing")
     )
@@ -120,7 +136,7 @@ class _CommittedAgent:
         accepts: Callable[[Any], bool] | None,
     ) -> Generator[Say, Heard, RevealedValues]:
         """Reveal the value, and verify every agent's value against its commitment."""
-        openings: Records = {}
+        openings = Records()
         yield from _flood(self.me, (self.nonce, self.value), openings, rounds, "opening")
         return _judged(self.context, agents, seals, openings, accepts)
 
@@ -143,12 +159,9 @@ def _judged(
     values: dict[AgentId, Any] = {}
     broken: dict[AgentId, str] = {}
     for i in sorted(agents):
-        committed, told = (
-            tuple(held[text] for text in sorted(held)) for held in (seals.get(i, {}), openings.get(i, {}))
-        )
-        fault = _fault(i, context, committed, told, accepts)
+        fault = _fault(i, context, seals, openings, accepts)
         if fault is None:
-            values[i] = told[0][1]
+            values[i] = openings.values[i]
         else:
             broken[i] = fault
     return RevealedValues(values, broken)
@@ -157,6 +170,11 @@ def _judged(
 def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
     """Return the hash that commits this agent to this value."""
     return hashlib.sha256(nonce + _text(agent, context, value)).digest()
+
+
+# Agents in one process verify the same commitments, so they share the hashes. Only integer values use the
+# cache, because equal floats or tuples can have different texts, as 0.0 and -0.0 do.
+_cached_seal = lru_cache(maxsize=1 << 13)(seal)
 
 
 def _text(agent: AgentId, context: str, value: Any) -> bytes:
@@ -175,20 +193,20 @@ def drawn_secret(seed: int, agent: AgentId) -> str:
 def _fault(
     agent: AgentId,
     context: str,
-    seals: tuple[Record, ...],
-    openings: tuple[Record, ...],
+    seals: Records,
+    openings: Records,
     accepts: Callable[[Any], bool] | None,
 ) -> str | None:
-    if not seals:
+    if agent not in seals.digests:
         return "did not commit to a value"
-    if len(seals) > 1:
+    if agent in seals.equivocated:
         return "committed to different values towards different neighbours"
-    if not openings:
+    if agent not in openings.digests:
         return "did not open its commitment"
-    if len(openings) > 1:
+    if agent in openings.equivocated:
         return "opened its commitment differently towards different neighbours"
-    ((nonce, value),) = openings
-    if seal(agent, context, nonce, value) != seals[0][0]:
+    nonce, value = openings.digests[agent], openings.values[agent]
+    if (_cached_seal if type(value) is int else seal)(agent, context, nonce, value) != seals.digests[agent]:
         return "opened another value than it had committed to"
     if accepts is not None and not accepts(value):
         return f"committed to {value!r:.100}, which is no well-formed value"
@@ -208,7 +226,7 @@ def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> G
 
 def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
     """Flood the agents' records (commitments or revealed values) indefinitely, collecting them in ``held``.
-    If two different records of one agent arrive, keep both as proof that it equivocated.
+    If two different records of one agent arrive, forward both as proof that it equivocated.
 
     Messages are flat sequences of ids and fields. For thousands of values, this decodes twice as fast as
     nested tuples.
@@ -219,28 +237,40 @@ def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say
         return (
             type(body) is tuple
             and len(body) % width == 0
-            and all(type(i) is str for i in body[::width])
-            and all(type(seal) is bytes and len(seal) == DIGEST for seal in body[1::width])
-            and (width == 2 or all(map(_plain, body[2::width])))
+            and set(map(type, body[::width])) <= {str}
+            and set(map(type, body[1::width])) <= {bytes}
+            and set(map(len, body[1::width])) <= {DIGEST}
+            and (width == 2 or _plain(body[2::width]))
         )
 
-    held[me] = {repr(own): own}
+    digests, values, revealing = held.digests, held.values, width == 3
+    digests[me] = own[0]
+    if revealing:
+        values[me] = own[1]
     fresh: list[Any] = [me, *own]
     for round_ in itertools.count():
-        heard = yield Say(tuple(fresh), kind=kind, accepts=well_formed, report=len(held))
+        heard = yield Say(tuple(fresh), kind=kind, accepts=well_formed, report=len(digests))
         fresh = []
         for j, said in heard.said.items():
-            for at in range(0, len(said), width):
-                i, record = said[at], said[at + 1 : at + width]
-                if (i == j) != (round_ == 0) or (i not in held and len(held) >= MOST_AGENTS):
+            for entry in zip(*[iter(said)] * width, strict=True):
+                i = entry[0]
+                if (i == j) != (round_ == 0):
                     continue
-                there = held.setdefault(i, {})
-                if (text := repr(record)) not in there and len(there) < 2:
-                    there[text] = record
-                    fresh += (i, *record)
+                if i not in digests:
+                    if len(digests) < MOST_AGENTS:
+                        digests[i] = entry[1]
+                        if revealing:
+                            values[i] = entry[2]
+                        fresh += entry
+                elif (
+                    entry[1] != digests[i]
+                    or (revealing and entry[2] is not values[i] and repr(entry[2]) != repr(values[i]))
+                ) and i not in held.equivocated:
+                    held.equivocated.add(i)
+                    fresh += entry
 
 
 def _plain(value: Any) -> bool:
     if type(value) is tuple:
-        return all(map(_plain, value))
-    return value is None or type(value) in (bool, int, float, str, bytes)
+        return _SCALARS.issuperset(map(type, value)) or all(map(_plain, value))
+    return type(value) in _SCALARS
