@@ -4,11 +4,12 @@ with a table of everyone's quotes.
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
-from vicinal.node.protocol.shapes import AMOUNT, TEXT, many, row
+from vicinal.node.protocol.shapes import TEXT, exactly, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -22,7 +23,7 @@ QUOTED = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTED = 5
 WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTED.items()}
 GROUP_WIDTH = GROUP_QUOTED + 2
-_TABLES = many(row(TEXT, many(row(TEXT, many(AMOUNT)))))  # (channel, ((agent, quote), ...)) pairs
+_TABLES = many(row(TEXT, exactly(tuple)))  # (channel, entries) pairs
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,52 +97,47 @@ def flood(
         rounds: the number of rounds, the same at every agent.
         kind: the message kind.
     """
-    shared = {j: [c for c in channels.values() if c.carries(j)] for j in listeners}
+    shared = {j: [c.name for c in channels.values() if c.carries(j)] for j in listeners}
     held: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
-    fresh: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
-    sources: dict[tuple[str, AgentId], set[AgentId]] = {}
     for name, quote in quotes.items():
-        held[name][me] = fresh[name][me] = quote
+        held[name][me] = quote
+    # The entries that were new in the last round, and those that each neighbour sent in that round.
+    fresh = {name: [(me, quote)] for name, quote in quotes.items()}
+    received: dict[tuple[str, AgentId], dict[AgentId, Quote]] = {}
     accepts = _accepts(channels, widths)
     came, towards = dict[str, int](), dict[str, tuple[int, "AgentId"]]()
     for round_ in range(1, rounds + 1):
         to: dict[AgentId, Any] = {}
-        for j, common in shared.items():
-            news = tuple(
-                (c.name, entries)
-                for c in common
-                if (
-                    entries := tuple(
-                        (i, quote)
-                        for i, quote in fresh[c.name].items()
-                        if j != i and j not in sources.get((c.name, i), ())
-                    )
-                )
-            )
-            if news:
-                to[j] = news
+        for j, common in shared.items() if fresh else ():
+            for name in common:
+                known = received.get((name, j), ())
+                if unknown := [
+                    entry for entry in fresh.get(name, ()) if entry[0] not in known and entry[0] != j
+                ]:
+                    to[j] = (*to.get(j, ()), (name, tuple(unknown)))
         heard = yield Say(to=to, kind=kind, accepts=nothing, accepts_told=accepts)
-        fresh = {name: {} for name in channels}
-        sources = {}
+        fresh, received = {}, {}
         for j, news in heard.direct.items():
             for name, entries in news:
-                table = held[name]
-                for i, quote in entries:
-                    if i not in table:
-                        table[i] = fresh[name][i] = quote
-                        came[name] = round_
-                        if i == channels[name].members[0]:
+                table, root, new = held[name], channels[name].members[0], fresh.setdefault(name, [])
+                received.setdefault((name, j), {}).update(entries)
+                for entry in entries:
+                    if (i := entry[0]) not in table:
+                        table[i] = entry[1]
+                        new.append(entry)
+                        if i == root:
                             towards[name] = (round_, j)
-                    sources.setdefault((name, i), set()).add(j)
+                if new:
+                    came[name] = round_
     tables = {
         name: {i: held[name][i] for i in c.members if i in held[name]}
         for name, c in sorted(channels.items())
         if me in c.members
     }
     missing = {
-        name: absent
-        for name, c in sorted(channels.items())
-        if me in c.members and (absent := tuple(i for i in c.members if i not in held[name]))
+        name: tuple(i for i in channels[name].members if i not in table)
+        for name, table in tables.items()
+        if len(table) < len(channels[name].members)
     }
     return FloodResult(tables, missing, came, towards)
 
@@ -157,12 +153,30 @@ def _accepts(channels: Mapping[str, Channel], widths: Mapping[str, int]) -> Acce
     def accepts(told: Any, src: AgentId) -> bool:
         return _TABLES(told) and all(
             name in channels
-            and channels[name].carries(src)
-            and all(i in members[name] and len(quote) == widths[name] for i, quote in entries)
+            and (src in members[name] or src in channels[name].relays)
+            and _valid_entries(entries, members[name], widths[name])
             for name, entries in told
         )
 
     return accepts
+
+
+def _valid_entries(entries: tuple[Any, ...], members: frozenset[AgentId], width: int) -> bool:
+    """Return whether each entry pairs a member's id with ``width`` finite floats >= 0.
+
+    This runs for every quote at every agent, so it avoids the function calls of composed validators.
+    """
+    infinity = math.inf
+    for entry in entries:
+        if type(entry) is not tuple or len(entry) != 2:
+            return False
+        agent, quote = entry
+        if type(agent) is not str or agent not in members or type(quote) is not tuple or len(quote) != width:
+            return False
+        for number in quote:
+            if type(number) is not float or not 0.0 <= number < infinity:
+                return False
+    return True
 
 
 def width_of(mechanism: str, rule: str) -> int:

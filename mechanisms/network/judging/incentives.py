@@ -108,6 +108,7 @@ def standings(
         agents: the agents to evaluate.
         searched: the agents whose best responses are searched, at about 1 ms each; by default all.
     """
+    tables = best_response._with_totals(contracts, tables)
     every, at_stake, found = best_response.limits(contracts, tables), stakes(contracts, shares), {}
     for i in agents:
         c = contracts[i]
@@ -163,7 +164,9 @@ def unit_price(contract: NetworkContract, tables: Tables) -> float:
         case UnicastContract():
             for name, link in contract.links.items():
                 if link.contested:
-                    terms.append(link.coefficients[me] * _mean(tables, name, link.members, me))
+                    terms.append(
+                        link.coefficients[me] * (contract.sums(name, tables).prices / (len(link.members) - 1))
+                    )
         case MulticastContract():
             for name, link in contract.links.items():
                 if not link.contested:

@@ -114,7 +114,7 @@ def _at(
     weights in ``weights`` instead of the configured ones.
     """
     sides = {i: _weighted(c, weights) for i, c in contracts.items()} if weights else contracts
-    tables = gather(claimed(sides, optimum))
+    tables = best_response._with_totals(sides, gather(claimed(sides, optimum)))
     least = min(best_response.limits(sides, tables).values(), default=1.0)
     shares = {i: c.share(tables, c.factor(least)) for i, c in sides.items()}
     return standings(sides, tables, shares, agents)

@@ -139,6 +139,7 @@ def largest_regret(
     contracts: Mapping[str, NetworkContract], tables: Tables, agents: tuple[str, ...]
 ) -> float:
     """Return the largest gain that any of these agents is found to make by a one-shot deviation."""
+    tables = best_response._with_totals(contracts, tables)
     every = best_response.limits(contracts, tables)
     return max(
         best_response.best_response(

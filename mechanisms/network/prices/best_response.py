@@ -19,6 +19,8 @@ import numpy as np
 
 from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.link_sums import _SummedTable, _with_quote
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.prices.scan import payoffs
 
 if TYPE_CHECKING:
@@ -56,6 +58,17 @@ class BestResponse:
     gain: float
 
 
+def _with_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> Tables:
+    """Add up the quotes on each unicast link once, instead of for every agent and every deviation."""
+    links = {
+        name: link
+        for c in contracts.values()
+        if isinstance(c, UnicastContract)
+        for name, link in c.links.items()
+    }
+    return {**tables, **{name: _SummedTable.of(link, tables[name]) for name, link in links.items()}}
+
+
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
     """Return, for every link in the network, the factor by which it allows demands to be scaled."""
     found: dict[str, float] = {}
@@ -76,7 +89,7 @@ def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quote
     given, the agent sends those instead of its current ones.
     """
     if quotes is not None:
-        tables = {name: {**tables[name], contract.me: quote} for name, quote in quotes.items()}
+        tables = {name: _with_quote(tables[name], contract.me, quote) for name, quote in quotes.items()}
     share = contract.share(tables, factor_of(contract, tables, rest))
     return contract.valuation.value(share.allocation) - share.tax
 
@@ -91,7 +104,8 @@ def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
 def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
     """Return the quotes that maximise the agent's payoff if its demand is fixed at y."""
     changed = {
-        name: {**tables[name], contract.me: (y, *tables[name][contract.me][1:])} for name in contract.channels
+        name: _with_quote(tables[name], contract.me, (y, *tables[name][contract.me][1:]))
+        for name in contract.channels
     }
     return contract.reply(y, changed, factor_of(contract, changed, rest))
 
@@ -148,6 +162,7 @@ def best_response(
 
 def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[AgentId, float]:
     """Return each agent's one-shot regret: the gain from its best response with the others fixed."""
+    tables = _with_totals(contracts, tables)
     every = limits(contracts, tables)
     return {
         i: best_response(c, {name: tables[name] for name in c.channels}, rest_of(c, every)).gain

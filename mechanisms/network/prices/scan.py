@@ -20,6 +20,7 @@ from vicinal.mechanisms.network.contracts.linear import (
     LinearContract,
     neighbours,
 )
+from vicinal.mechanisms.network.contracts.link_sums import _with_quote, of_table
 from vicinal.mechanisms.network.contracts.links import GUARD
 from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
 from vicinal.mechanisms.network.contracts.unicast import P, UnicastContract, Y
@@ -63,12 +64,12 @@ def _unicast(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vecto
     links: list[tuple[float, float, float, float, bool]] = []
     back = 0.0
     for name, link in c.links.items():
-        table = {j: q for j, q in tables[name].items() if j != c.me}
-        load = math.fsum(link.coefficients[j] * q[Y] for j, q in table.items())
-        mean = math.fsum(q[P] for q in table.values()) / len(table) if link.contested else 0.0
+        sums = of_table(link, c.me, _with_quote(tables[name], c.me, (0.0, 0.0, 0.0)))
+        load, others = sums.theirs, len(link.members) - 1
+        mean = sums.prices / others if link.contested else 0.0
         links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0 or link.corners))
         if c.strong and link.contested:
-            back += math.fsum(q[2] for q in table.values()) * mean * load / len(table) ** 2
+            back += sums.guesses * mean * load / others**2
 
     def at(y: Vector) -> Vector:
         r = np.full(y.shape, rest)
