@@ -27,6 +27,7 @@ from vicinal.mechanisms.network.agent.step import CompletedStep, judged, measure
 from vicinal.mechanisms.network.contracts.contract import FREE
 from vicinal.mechanisms.network.contracts.multicast import Q1, MulticastContract
 from vicinal.mechanisms.network.prices.fallback import Fallback
+from vicinal.mechanisms.network.prices.row_price import NOISE
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.node.consensus.extremes import maximum, minimum
 from vicinal.node.consensus.survey import survey
@@ -238,7 +239,9 @@ def network(
                 # capacity. The gap is then a poor guide: rounding in the largest utility can hide another
                 # agent's real error.
                 rounded = gap <= BARE * agents * -numbers[4]
-                exhausted = rounded and quiet >= SETTLED
+                # Waiting cannot help if the mismatch is rounding noise too and the gap has stopped falling.
+                stationary = residual <= NOISE and min(quiet, since) >= QUIET_MOVES
+                exhausted = rounded and (quiet >= SETTLED or stationary)
             else:
                 exhausted = gap <= BARE * agents * last.claim.rounding and since >= SETTLED
             if not accurate and exhausted and by_proof and limit is None:

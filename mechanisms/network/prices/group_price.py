@@ -18,7 +18,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.prices.ring_price import ahead
-from vicinal.mechanisms.network.prices.row_price import NOISE, Dynamics, Safeguard
+from vicinal.mechanisms.network.prices.row_price import NOISE, Dynamics, Safeguard, _same_direction
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -120,9 +120,8 @@ class OffsetPrices:
         residual = max(abs(demands[i] - mean) for i in self._members)
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
-            stuck = not self._dynamics.corners and self._guard.watch(
-                residual, NOISE * max(map(abs, demands.values()))
-            )
+            drifting = self._dynamics.corners and _same_direction(self._before, self._offsets, new)
+            stuck = self._guard.watch(residual, NOISE * max(map(abs, demands.values())), _drifting=drifting)
             if turned < 0.0 or stuck:
                 self._counter = 1.0
         self._before, self._offsets = self._offsets, new

@@ -7,7 +7,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.prices.row_price import NOISE, Dynamics, Safeguard
+from vicinal.mechanisms.network.prices.row_price import NOISE, Dynamics, Safeguard, _same_direction
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -191,8 +191,9 @@ class RingPrices:
                 self._dynamics.corners and any(z.values()) and residual <= NOISE * self._capacity
             ):
                 self._counter = 1.0
-            if not self._dynamics.corners and (excess > 0.0 or any(z.values())):
-                stuck = self._guard.watch(residual, NOISE * self._capacity)
+            if excess > 0.0 or any(z.values()):
+                drifting = self._dynamics.corners and _same_direction(self._before, self.prices, new)
+                stuck = self._guard.watch(residual, NOISE * self._capacity, _drifting=drifting)
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0
         self._before, self.prices = self.prices, new

@@ -10,6 +10,10 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 # After this many rounds without progress, a link's price loses its momentum and its step size is halved.
 PATIENCE = 50
@@ -37,7 +41,7 @@ class Dynamics:
         gamma: the step size of ``constant``, in money per unit of excess demand.
         start: the initial price of every link, >= 0.
         corners: whether the optimum may be at a corner. The excess can then stay constant while prices move,
-            which the safeguard would mistake for a cycle, so only the fallback guards against cycles.
+            which the safeguard would mistake for a cycle, so it counts only moves that change direction.
     Raises:
         ValueError: for an unknown rule or a number out of range.
     """
@@ -98,18 +102,25 @@ class Safeguard:
     def __init__(self, kappa: float) -> None:
         self.kappa, self.best, self.since = kappa, math.inf, 0
 
-    def watch(self, excess: float, noise: float) -> bool:
+    def watch(self, excess: float, noise: float, *, _drifting: bool = False) -> bool:
         """Record this round's absolute excess demand on the link. Return True if progress has stalled, in
         which case the caller should reset the price's momentum.
+
+        A round marked ``_drifting``, in which the price kept its direction, does not count towards a stall.
         """
         if excess < self.best or excess <= noise:
             self.best, self.since = min(self.best, excess), 0
             return False
-        self.since += 1
+        self.since += not _drifting
         if self.since < PATIENCE:
             return False
         self.kappa, self.since = 0.5 * self.kappa, 0
         return True
+
+
+def _same_direction(before: Mapping[str, float], now: Mapping[str, float], new: Mapping[str, float]) -> bool:
+    """Return whether two consecutive moves of a vector of prices form an angle of at most 90 degrees."""
+    return math.fsum((new[i] - price) * (price - before[i]) for i, price in now.items()) >= 0.0
 
 
 class RowPrice:
@@ -189,8 +200,11 @@ class RowPrice:
         if self._dynamics.fast:
             if (new - z) * (new - self.price) < 0.0 or (self._dynamics.corners and z > 0.0 and not excess):
                 self._counter = 1.0
-            if not self._dynamics.corners and (excess > 0.0 or z > 0.0):
-                stuck = self._guard.watch(residual, NOISE * max(self._capacity, abs(load)))
+            if excess > 0.0 or z > 0.0:
+                drifting = self._dynamics.corners and (new - self.price) * (self.price - self._before) >= 0.0
+                stuck = self._guard.watch(
+                    residual, NOISE * max(self._capacity, abs(load)), _drifting=drifting
+                )
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0
         self._before, self.price = self.price, new
