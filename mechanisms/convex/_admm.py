@@ -43,16 +43,26 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
     for step in range(1, _MAX_STEPS + 1):
         state = yield from method.evaluate(step)
         excess = limits.excess(state.load)
-        feasible = task.soft or largest(np.abs(excess) / units.size) <= task.tolerance
+        violation = 0.0 if task.soft else largest(np.abs(excess) / units.size)
+        feasible = violation <= task.tolerance
         slack = float(
             np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
         )
         allowed = task.tolerance * state.turnover
+        if task.soft:  # a small overload must be accurate relative to itself
+            allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
             own, total = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
             if total is not None and abs(total) + slack <= allowed:
                 state = replace(state, status="optimal", gap=abs(total) + slack, verified=own <= allowed)
+        # The duality gap is known only at the end. Until then, ADMM's residual takes its place in the record.
+        error = (
+            state.gap / state.turnover
+            if state.status == "optimal"
+            else method.residual_norm**0.5 / largest(units.size)
+        )
+        task.observe(program.use(state.z), max(error, violation))
         yield state
         if step % _PROBE_WAIT == 0:
             if task.may_rescale and state.used < OVERSIZED * largest(units.size):
@@ -167,7 +177,6 @@ class _Splitting:
             sums, [measure_violation(program, minimum.z)], _weigh_history, [part.shape for part in sums[:3]]
         )
         self.residual_norm, self.use_norm, turnover, used = totals.tolist()
-        self.task.observe(use, self.residual_norm**0.5 / largest(self.units.size))
         turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)
         return Solution(minimum.z, price, load, self.units.size, steps=step, turnover=turnover, used=used)
 

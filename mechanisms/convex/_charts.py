@@ -2,60 +2,72 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface._chart import PeriodChart
 from vicinal.mechanisms.convex._program import Array, largest, series
-from vicinal.mechanisms.convex._search import Limits
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.runner.judge.result import Result
 
-# The maximum number of limits that get a chart, and of agents drawn separately in one chart. If there are
-# more agents, they are grouped by kind of device.
+# The maximum number of limits in the overview, and of agents drawn separately in one chart.
 _MOST = 6
 _FAR = 3.0  # A chart omits a limit's bound if the bound exceeds this multiple of the peak power use shown.
 
 
 def list_charts(game: Game, found: Result) -> list[PeriodChart]:
-    """Return a chart of the agents' use for each of the most important shared limits, and one chart of their
-    prices. Overloaded limits come first, then those with the highest prices.
+    """Return an overview of the most important shared limits, followed by the charts of each single limit.
+
+    The overview shows overloaded limits first, then those with the highest prices.
     """
-    limits, prices = Limits.from_rules(game.rules), found.numbers.get("limit_prices", {})
-    conflict = found.numbers.get("conflict", {})
-    names = sorted(
-        limits.names, key=lambda name: (name not in conflict, -largest(np.abs(prices.get(name, 0.0))))
-    )[:_MOST]
-    omitted = (
-        f" ({len(names)} of {len(limits.names)} limits are drawn)" if len(names) < len(limits.names) else ""
-    )
-    charts: list[PeriodChart] = []
-    for name in names:
-        members = [i for i in found.allocation if name in game.private[i]["coefficients"]]
-        layers: dict[str, Array] = {}
-        for agent in members:
-            own = game.private[agent]
-            label = agent if len(members) <= _MOST else own["device"]["device"]
-            layers[label] = layers.get(label, 0.0) + own["coefficients"][name] * np.array(
-                found.allocation[agent]
-            )
-        height = largest(np.abs(list(layers.values())).sum(0))
-        bounds = {
-            side: series(bound, game.rules["periods"]) for side, bound in game.rules["limits"][name].items()
-        }
-        lines = {
-            side: bound.tolist() for side, bound in bounds.items() if largest(np.abs(bound)) <= _FAR * height
-        }
-        stacked = {label: layer.tolist() for label, layer in layers.items()}
-        title = f"Use under {name}{'' if charts else omitted}"
-        charts.append(PeriodChart("loads", title, "power", stacked, {"total": found.loads[name], **lines}))
-    if prices:
-        tariff = series(next(iter(game.private.values()))["tariff"], game.rules["periods"])
-        lines = {name: prices[name] for name in names} | (
+    prices, conflict = found.numbers.get("limit_prices", {}), found.numbers.get("conflict", {})
+    uses = {name: _chart_uses(game, found, name) for name in sorted(game.rules["limits"])}
+    names = sorted(uses, key=lambda name: (name not in conflict, -largest(np.abs(prices.get(name, 0.0)))))
+    charts = [replace(uses[name], subject="") for name in names[:_MOST]]
+    if len(names) > _MOST:
+        charts[0] = replace(charts[0], title=f"{charts[0].title} ({_MOST} of {len(names)} limits are drawn)")
+    if not prices:
+        return [*charts, *uses.values()]
+    tariff = series(next(iter(game.private.values()))["tariff"], game.rules["periods"])
+
+    def chart_prices(title: str, limits: list[str], subject: str = "") -> PeriodChart:
+        lines = {name: prices[name] for name in limits} | (
             {"(tariff)": tariff.tolist()} if tariff.any() else {}
         )
-        charts.append(PeriodChart("prices", "Prices of the limits", "money per energy", {}, lines))
-    return charts
+        return PeriodChart("prices", title, "money per energy", {}, lines, subject)
+
+    charts.append(chart_prices("Prices of the limits", names[:_MOST]))
+    return [*charts, *uses.values(), *(chart_prices(f"Price of {name}", [name], name) for name in uses)]
+
+
+def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, str]:
+    """Return each agent's layer in a stacked chart. Many agents are grouped by their kind of device. If all
+    are of one kind, the largest users keep their own layers.
+    """
+    if len(members) <= _MOST:
+        return {i: i for i in members}
+    kinds = {i: game.private[i]["device"]["device"] for i in members}
+    if len(set(kinds.values())) > 1:
+        return kinds
+    ranked = sorted(members, key=lambda i: -sum(map(abs, found.allocation[i])))
+    rest = ranked[_MOST - 1 :]
+    return {i: i for i in ranked[: _MOST - 1]} | dict.fromkeys(rest, f"{len(rest)} others")
+
+
+def _chart_uses(game: Game, found: Result, limit: str) -> PeriodChart:
+    """Return the stacked uses of one limit's members, with their total and the limit's bounds."""
+    members = [i for i in found.allocation if limit in game.private[i]["coefficients"]]
+    layers: dict[str, Array] = {}
+    for agent, label in _label_layers(game, found, members).items():
+        own, use = game.private[agent], np.array(found.allocation[agent])
+        layers[label] = layers.get(label, 0.0) + own["coefficients"][limit] * use
+    height, lines = largest(np.abs(list(layers.values())).sum(0)), {"total": found.loads[limit]}
+    for side, bound in game.rules["limits"][limit].items():
+        if largest(np.abs(bound)) <= _FAR * height:
+            lines[side] = series(bound, game.rules["periods"]).tolist()
+    stacked = {label: layer.tolist() for label, layer in layers.items()}
+    return PeriodChart("loads", f"Use under {limit}", "power", stacked, lines, limit)

@@ -6,6 +6,7 @@ Payments follow the anchored contract of the summary mechanism.
 from __future__ import annotations
 
 import math
+import threading
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
 
 # The number of float64 values that fit into one message, leaving room for its header.
 _MESSAGE_NUMBERS = SIZE_LIMIT // 8 - 1024
+# The number of BLAS threads is a setting of the whole process, so concurrent runs must take turns.
+_BLAS_LOCK = threading.RLock()
 _RULES = {
     "newton": "vicinal.mechanisms.convex._newton:newton",
     "admm": "vicinal.mechanisms.convex._admm:admm",
@@ -136,20 +139,31 @@ def _find_blas() -> list[Any]:
     return list(ThreadpoolController().select(user_api="blas").lib_controllers)
 
 
+def _set_threads(library: Any, count: int) -> None:
+    """Set the number of threads of a BLAS library, from any Python thread.
+
+    Recent versions of threadpoolctl ignore the request if another Python thread set the number before.
+    """
+    release = getattr(library, "clear_controlling_thread", lambda force: None)
+    release(force=True)
+    library.set_num_threads(count)
+    release(force=True)
+
+
 @contextmanager
 def _reproducible() -> Iterator[None]:
     """Limit BLAS to one thread, because results depend on the number of threads. Also silence NumPy's
     floating-point warnings, because overflow is detected when agents sum their values.
     """
-    threaded = [(library, count) for library in _find_blas() if (count := library.get_num_threads()) != 1]
-    for library, _ in threaded:
-        library.set_num_threads(1)
-    try:
-        with np.errstate(all="ignore"):
+    with _BLAS_LOCK, np.errstate(all="ignore"):
+        threaded = [(blas, count) for blas in _find_blas() if (count := blas.get_num_threads()) != 1]
+        for blas, _ in threaded:
+            _set_threads(blas, 1)
+        try:
             yield
-    finally:
-        for library, count in threaded:
-            library.set_num_threads(count)
+        finally:
+            for blas, count in threaded:
+                _set_threads(blas, count)
 
 
 @cache

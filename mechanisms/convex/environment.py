@@ -37,6 +37,7 @@ class Convex(Environment):
     section: ClassVar[type[Section]] = ConvexEnvironment
     mechanism = "clearing"
     agent_table = "environment.agents"
+    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """Return the environment keys that make each named capacity an upper limit on the agents'
@@ -97,6 +98,14 @@ class Convex(Environment):
         from vicinal.mechanisms.convex._planner import price_use
 
         return -price_use(build_program(own), np.array(amounts))
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
+        device = own["device"]
+        if device["device"] == "program":
+            rows = len(device.get("b", ())) + len(device.get("h", ()))
+            device = {"device": "program", "variables": len(device["q"]), "constraints": rows}
+        return "[environment.agents]  private", device
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that labels each agent with its kind of device."""

@@ -18,10 +18,12 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.interface.game import Rules
+    from vicinal.interface.game import Rules, Workload
     from vicinal.interface.section import Section
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
+
+_PACKAGES = ("clarabel", "scipy", "threadpoolctl")
 
 
 class Clearing(Mechanism):
@@ -58,7 +60,7 @@ class Clearing(Mechanism):
 
     def check(self, spec: Scenario) -> None:
         """Require the solver's packages, and refuse stopping keys that would have no effect."""
-        for package in ("clarabel", "scipy", "threadpoolctl"):
+        for package in _PACKAGES:
             if find_spec(package) is None:
                 raise invalid(
                     "mechanism.name",
@@ -98,12 +100,27 @@ class Clearing(Mechanism):
     verify = later("vicinal.mechanisms.convex.judge:verify")
     _charts = later("vicinal.mechanisms.convex._charts:list_charts")
 
+    def workloads(self) -> Mapping[str, Workload]:
+        """Return random problems for ``vicinal simulate``, or none if the solver's packages are missing."""
+        from vicinal.mechanisms.convex._simulated import WORKLOADS
+
+        return WORKLOADS if all(map(find_spec, _PACKAGES)) else {}
+
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the quantities to display: the agents' power use and taxes, and the error of the price
-        search.
+        """Yield the quantities to display: the error of the price search, and the agents' use and taxes.
+
+        The error measures convergence, because there need not be a unique optimal schedule to compare with.
         """
+        yield Quantity(
+            "residual",
+            "residuals",
+            "Error of the search",
+            "relative",
+            log=True,
+            relative=False,
+            distance="error of the search (relative)",
+        )
         yield Quantity("allocation", "allocations", "Use", "power", found.allocation, each="period")
         yield Quantity(
             "tax", "taxes", "Taxes", "money", {i: [tax] for i, tax in found.taxes.items()}, money=True
         )
-        yield Quantity("residual", "residuals", "Error of the search", "relative", log=True)

@@ -85,7 +85,13 @@ class ConvexEnvironment(Section):
     """Devices with private constraints and costs, under shared limits."""
 
     kind: Literal["convex"] = Field(description='"convex"')
-    periods: int = Field(default=1, ge=1, description="a whole number >= 1")
+    # Programs are dense matrices, so their memory grows with the square of the number of periods.
+    periods: int = Field(
+        default=1,
+        ge=1,
+        le=750,
+        description="a whole number from 1 to 750; split a longer horizon into several runs",
+    )
     hours: float = Field(default=1.0, gt=0, description=_POSITIVE)
     tariff: _Profile = Field(default=0.0, description=_PROFILE)
     limits: dict[str, ConvexLimit] = Field(min_length=1, description="a table with at least one limit")

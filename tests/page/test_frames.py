@@ -139,3 +139,12 @@ def test_record_of_a_run_gives_the_same_as_its_series(recorded: Path) -> None:
         columns = ("agent", "name", "epoch", "round", "time", "value")
         halves.load(replace(found, **{column: getattr(found, column)[part] for column in columns}))
     assert halves.pack(0, halves.used) == frames.pack(0, frames.used)
+
+
+def test_a_long_vector_does_not_displace_other_series() -> None:
+    frames = Frames(AGENTS)
+    for agent in AGENTS:
+        add(frames, agent, range(2), **dict.fromkeys(sorted(f"allocation.{k}" for k in range(24)), 1.0))
+        add(frames, agent, [2], residual=0.5, tax=2.0)
+    assert frames.names == [*(f"allocation.{k}" for k in range(10)), "tax", "residual"]
+    assert (frames.values["allocation.9"][:2] == 1.0).all()

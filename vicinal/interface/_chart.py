@@ -13,6 +13,7 @@ class PeriodChart:
         key: its name in ``vicinal plot --what``. Several charts may share one.
         stacked: label -> values. Negative values are stacked downwards.
         lines: label -> values.
+        subject: if not empty, the chart is about this one item and is drawn only on request.
     """
 
     key: str
@@ -20,3 +21,9 @@ class PeriodChart:
     unit: str
     stacked: dict[str, list[float]]
     lines: dict[str, list[float]]
+    subject: str = ""
+
+    @property
+    def selector(self) -> str:
+        """The value of ``vicinal plot --what`` that draws this chart."""
+        return f"{self.key}:{self.subject}" if self.subject else self.key

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -21,6 +22,7 @@ EXAMPLES = """examples:
   vicinal plot runs/A runs/B runs/C --out compared.png        # compare runs in one figure
   vicinal plot runs/A runs/B --what messages                  # error against message count
   vicinal plot runs/RUN --what allocations --agents a00,a07   # two agents only
+  vicinal plot runs/RUN --what loads:cable,prices:cable       # one shared limit over the periods
   vicinal plot runs/RUN --what graph --nodes prices
   vicinal plot runs/A runs/B --out f.pdf --width column --font serif --font-size 8 --no-title   # for a paper
 """
@@ -92,7 +94,7 @@ def main(arguments: argparse.Namespace) -> int:
         what = figure._default_panels(runs)
     out = arguments.out
     if out is None:
-        name = "convergence" if not arguments.what else "-".join(what)
+        name = "convergence" if not arguments.what else re.sub(r"[:/\\]", "-", "-".join(what))
         out = (arguments.runs[0] if len(runs) == 1 else Path()) / f"{name}.{kind}"
     elif not out.suffix:
         out = out.with_name(f"{out.name}.{kind}")

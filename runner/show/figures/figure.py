@@ -75,7 +75,8 @@ def overview(run: Run) -> tuple[str, ...]:
     A run that recorded no progress towards a target gets its recorded quantities and its final values.
     """
     if charts := list_charts(run):
-        return tuple(dict.fromkeys(chart.key for chart in charts))
+        progress = ["convergence"] if _shows_convergence(run) else []
+        return (*dict.fromkeys(chart.key for chart in charts), *progress)
     if not _shows_convergence(run):
         keys = _recorded_keys(run)
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
@@ -266,9 +267,13 @@ def known(name: str, runs: Sequence[Run] = ()) -> None:
     every = dict.fromkeys(
         [*ALWAYS, *(quantity.key for run in runs for quantity in run.quantities), "outcome"]
     )
-    every |= dict.fromkeys(chart.key for run in runs for chart in list_charts(run))
-    if name not in every:
-        raise UserError(f"--what {name}: expected one of {', '.join(every)}{did_you_mean(name, every)}")
+    charts = [chart for run in runs for chart in list_charts(run)]
+    every |= dict.fromkeys(chart.key for chart in charts)
+    selectors = dict.fromkeys(chart.selector for chart in charts)
+    if name not in every | selectors:
+        choices = every | dict.fromkeys(f"{chart.key}:NAME" for chart in charts if chart.subject)
+        hint = did_you_mean(name, every | selectors)
+        raise UserError(f"--what {name}: expected one of {', '.join(choices)}{hint}")
 
 
 def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, width: float) -> list[Panel]:
@@ -284,7 +289,7 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
                 Panel(title, _TALL, False, lambda axes, inches: convergence.draw_messages(axes, runs, inches))
             ]
         if one is not None:
-            title = f"Convergence{one.partly}" if one.partly else ""
+            title = f"Convergence{one.partly}" if one.partly or list_charts(one) else ""
             return [
                 Panel(
                     title, _TALL, True, lambda axes, inches: convergence.draw_convergence(axes, one, inches)
@@ -313,7 +318,7 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
                 title, side * high, False, lambda axes, inches: graph.draw_graphs(axes, placed, side), False
             )
         ]
-    if charts := [(run, chart) for run in runs for chart in list_charts(run) if chart.key == name]:
+    if charts := [(run, chart) for run in runs for chart in list_charts(run) if chart.selector == name]:
         if agents:
             raise UserError(f"--what {name} shows all agents; omit --agents")
         return [

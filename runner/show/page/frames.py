@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -257,7 +258,11 @@ class Frames:
         if name in self.values:
             return True
         if len(self.names) >= MOST_SERIES:
-            return False
+            # Drop the last entry of the longest vector, so that one vector cannot displace all other series.
+            last = max(self.names, key=lambda other: _rank(other)[2])
+            if _rank(last)[2] <= _rank(name)[2]:
+                return False
+            del self.values[last]
         self.values[name] = np.full((self.capacity, len(self.agents)), np.nan, np.float32)
         self.names = sorted(self.values, key=_rank)
         self.generation += 1
@@ -304,6 +309,7 @@ class Frames:
         return b"".join(part.tobytes() for part in parts)
 
 
+@lru_cache(maxsize=4096)
 def _rank(name: str) -> tuple[int, str, int]:
     head, _, good = name.partition(".")
     place = _FIRST.index(head) if head in _FIRST else len(_FIRST)

@@ -1,7 +1,6 @@
 """Test that agents with convex programs reach the optimum, prove infeasibility, or report a stall."""
 
 import math
-import runpy
 
 import cvxpy as cp
 import numpy as np
@@ -9,7 +8,6 @@ import pytest
 from threadpoolctl import threadpool_limits
 
 import vicinal
-from tests.docs.blocks import DOCS
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.reference import solve_centrally
 from vicinal.mechanisms.convex import agent
@@ -23,11 +21,6 @@ from vicinal.topologies.from_python import load
 STREET, UPPER = "convex-street-3", "environment.limits.transformer.upper"
 CAR, VAN = "environment.agents.car", "environment.agents.van"
 both_rules = pytest.mark.parametrize("rule", ["newton", "admm"])
-
-
-@pytest.fixture(autouse=True)
-def _in_temporary_folder(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
 
 
 def run(source=STREET, overrides=(), **options):
@@ -62,7 +55,8 @@ def test_random_instances_match_cvxpy(rule, seed):
         assert abs(result.cost - best * money) <= 1e-6 * result.turnover
     else:
         assert result.verdict.startswith("infeasible")
-        assert result.overload / power == pytest.approx(solve_centrally(environment, overload=True), rel=1e-4)
+        assert result.overload / power == pytest.approx(solve_centrally(environment, overload=True), rel=1e-6)
+    assert result.steps < 500
 
 
 @both_rules
@@ -79,7 +73,9 @@ def test_infeasibility_is_proved_and_the_proof_is_checked(rule, tmp_path):
 
 
 def test_infeasible_run_exits_with_1(capsys):
-    assert main(["run", STREET, "--lockstep", "--set", f"{UPPER}=[5,5,20]"]) == 1
+    assert (
+        main(["run", STREET, "--lockstep", "--set", f"{UPPER}=[5,5,20]", "--set", "record.plot=false"]) == 1
+    )
     assert "the problem is infeasible" in capsys.readouterr().err
 
 
@@ -193,15 +189,3 @@ def test_overstating_pays_only_during_the_search():
     assert report.points[-1].learning.payoffs["a"] == pytest.approx(32, abs=1e-3)
     # If generator a overstates its costs at the fixed price 10, it sells only 10/3 units and earns less.
     assert report.points[-1].held["a"] == pytest.approx(-25 / 9, abs=1e-3)
-
-
-def test_the_figure_stacks_uses_and_shows_prices():
-    result = run()
-    loads, prices = result.plot().axes
-    assert loads.patches[2].get_data().values == pytest.approx([7, 10, 10], abs=1e-4)
-    assert prices.patches[0].get_data().values == pytest.approx([0, 0.2, 0.1], abs=1e-4)
-
-
-def test_the_garage_example_keeps_its_limit(capsys):
-    runpy.run_path(str(DOCS / "examples" / "convex" / "garage.py"))
-    assert "scheduled: peak 40 kW" in capsys.readouterr().out

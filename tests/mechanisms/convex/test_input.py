@@ -6,6 +6,7 @@ import pytest
 
 import vicinal
 from tests.mechanisms.convex import instances
+from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError
 from vicinal.topologies.from_python import load
 
@@ -44,6 +45,21 @@ PUMP = {"device": "heat-pump", "power": 1, "cop": 3, "resistance": 1, "capacitan
         ("agents.car", {**PROGRAM, "G": [[1]], "h": [1]}, "unbounded below in period 1"),
         ("agents.car", {"device": "program", "q": [1], "U": [[0]] * 3}, "cost is unbounded"),
         ("agents.car", {"device": "model", "function": "absent:kiln"}, "absent"),
+        ("agents.car", {**PROGRAM, "G": [[-1]], "h": [0]}, "unbounded above in period 1"),
+        ("agents.car", {**PROGRAM, "G": [[1, 0], [0, 1]]}, "got 2 x 2"),
+        (
+            "agents.car",
+            {"device": "vehicle", "energy": 0, "power": 1, "arrive": 2, "depart": 1},
+            "arrive (2) < depart",
+        ),
+        ("agents.car.efficiency", 0, "(0, 1]"),
+        ("agents.car.energy", float("nan"), "a finite number"),
+        ("agents.car", {**PUMP, "outside": 20, "low": 22, "high": 19}, "at least low, which is 22"),
+        ("agents", {"huose": PLANT}, "did you mean house"),
+        ("periods", 8760, "from 1 to 750"),
+        ("limits.cable", {"upper": [1, 2]}, "a list of 3"),
+        ("limits.cable", {"uper": 1}, "did you mean upper"),
+        ("limits.cable", {"upper": 1, "coefficients": {"car": 0}}, "has no members"),
         ("tariff", [1, 2], "got 2 numbers"),
         ("limits.cable", {"agents": ["car"]}, "has no bound"),
         ("limits.cable", {"upper": 1, "agents": []}, "has no members"),
@@ -94,6 +110,42 @@ def test_unsupported_models_are_refused():
     }.items():
         with pytest.raises(ValueError, match=message):
             vicinal.program(*model)
+
+
+@pytest.mark.parametrize(
+    ("bounds", "message"), [([0], "unbounded above in period 0"), ([2, 1], "infeasible")]
+)
+def test_a_model_is_solved_alone_before_the_run(bounds, message):
+    use = cp.Variable(3)
+    model = vicinal.program(use, 0, [use >= bounds[0], *(use <= most for most in bounds[1:])])
+    with pytest.raises(ScenarioError, match=rf"agents\.car: .*{message}"):
+        load("convex-street-3", overrides={"environment.agents.car": model})
+
+
+def test_bad_input_exits_with_2_before_the_run(tmp_path, capsys):
+    assert main(["run", "convex-street-3", "--set", "environment.agents.car.energy=15"]) == 2
+    assert "environment.agents.car.energy: got 15" in capsys.readouterr().err
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    "table",
+    [
+        'agent,device,energy,power\ncar,vehicle,8,7.5\nhouse,load,,"[4,1]"\n',
+        "Power;Agent;Device;Energy;power.1;power.0\n7,5;car;vehicle;8;;\n;house;load;;1;4\n",
+    ],
+)
+def test_a_scenario_reads_devices_from_a_table(table, tmp_path):
+    (tmp_path / "devices.csv").write_text(table)
+    (tmp_path / "street.toml").write_text("""
+        topology = { nodes = ["car", "house"], edges = [["car", "house"]] }
+        environment = { kind = "convex", periods = 2, limits.cable.upper = 9 }
+        utilities.file = "devices.csv"
+    """)
+    assert {i: own["device"] for i, own in load("street.toml").utilities.items()} == {
+        "car": {"device": "vehicle", "energy": 8, "power": 7.5},
+        "house": {"device": "load", "power": [4, 1]},
+    }
 
 
 def test_oversized_bids_select_admm():

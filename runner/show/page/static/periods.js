@@ -9,9 +9,24 @@ export function showPeriodCharts(box, charts) {
   if (charts.length === 0) return;
   const holder = document.createElement("div");
   holder.className = "periods";
-  Object.assign(holder.style, { display: "flex", flexWrap: "wrap", marginTop: "12px" });
-  holder.append(...charts.map(draw));
-  box.querySelector(".laws").after(holder);
+  const show = (subject) => {
+    for (const old of holder.querySelectorAll("svg")) old.remove();
+    holder.append(...charts.filter((chart) => chart.subject === subject).map(draw));
+  };
+  const subjects = [...new Set(charts.map((chart) => chart.subject))].filter(Boolean);
+  if (subjects.length > 1) holder.append(chooser(subjects, show));
+  show("");
+  box.append(holder);
+}
+
+// Build a menu that switches between the overview and the charts of one subject, such as a power line.
+function chooser(subjects, show) {
+  const menu = document.createElement("select");
+  menu.append(new Option("overview", ""), ...subjects.map((subject) => new Option(subject, subject)));
+  menu.addEventListener("change", () => show(menu.value));
+  const label = document.createElement("label");
+  label.append("Charts: ", menu);
+  return label;
 }
 
 function shape(name, attributes, text = "") {
@@ -33,7 +48,6 @@ function draw({ title, unit, stacked, lines }) {
   const x = (t) => LEFT + (RIGHT - LEFT) * t / periods;
   const y = (value) => BOTTOM - (BOTTOM - TOP) * (value - low) / (high - low || 1);
   const svg = shape("svg", { viewBox: "0 0 530 205", role: "img", "aria-label": title, "font-size": 11, fill: "currentColor" });
-  Object.assign(svg.style, { width: "560px", maxWidth: "100%" });
   const label = (left, top, text, anchor = "start") => svg.append(shape("text", { x: left, y: top, "text-anchor": anchor }, text));
   let row = TOP;
   const add = (name, path, sample, style) => {

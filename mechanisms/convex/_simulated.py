@@ -1,0 +1,57 @@
+"""Random scheduling problems for ``vicinal simulate``: a few periods under one or two limits."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.game import Workload
+
+if TYPE_CHECKING:
+    import random
+
+    import networkx as nx
+
+    from vicinal.interface.game import PrivateInput, Rules
+
+# On graphs with more agents, the search stops after one step, because each sum takes many rounds.
+_FEW = 10
+
+
+def _sample_device(rng: random.Random, periods: int) -> dict[str, Any]:
+    """Return a device that can meet its needs with a power of at most 1 in every period."""
+    need = rng.uniform(0.3, 0.9)
+    devices: list[dict[str, Any]] = [
+        {"device": "vehicle", "energy": need * periods, "power": 3.0, "quadratic": 0.02},
+        {"device": "battery", "capacity": 4.0, "power": 2.0, "start": need, "wear": 0.01},
+        {"device": "load", "power": need},
+    ]
+    return rng.choice(devices)
+
+
+def _sample(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+    agents, periods = sorted(graph), rng.randint(2, 3)
+    members = {"transformer": agents} | ({"cable": rng.sample(agents, 2)} if rng.random() < 0.5 else {})
+    common = {
+        "periods": periods,
+        "hours": 1.0,
+        "tariff": [rng.uniform(0.1, 0.4) for _ in range(periods)],
+        "rule": rng.choice(("newton", "newton", "admm")),
+    }
+    rules = {
+        "mechanism": "clearing",
+        "life": "vicinal.mechanisms.convex.agent:clearing",
+        "periods": periods,
+        "limits": {name: {"upper": float(len(group))} for name, group in members.items()},
+        "stopping": {"tolerance": 1e-3, "max_rounds": 200 if len(agents) <= _FEW else 1},
+    }
+    return rules, {
+        agent: {
+            "device": _sample_device(rng, periods),
+            "coefficients": {name: 1.0 for name, group in members.items() if agent in group},
+            **common,
+        }
+        for agent in agents
+    }
+
+
+WORKLOADS = {"rounds": Workload(_sample)}

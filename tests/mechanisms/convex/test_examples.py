@@ -1,0 +1,63 @@
+"""Run the example scripts for convex agents, and compare their results with independent ones."""
+
+import runpy
+import sys
+from functools import partial
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.docs.blocks import DOCS
+from tests.mechanisms.convex.reference import solve_centrally
+
+DAY = [f"26.07.2016 {k // 4:02}:{k % 4 * 15:02}" for k in range(96)]
+# A made-up grid in SimBench's format: transformer - bus 1 - bus 2, with sunshine from 12:00 to 13:00.
+GRID = {
+    "Line": ["id;nodeA;nodeB;type;subnet", "l;LV Bus 1_1;LV Bus 2_1;thin;LV1.101"],
+    "LineType": ["id;iMax", "thin;10"],
+    "Transformer": ["id;nodeLV;type;subnet", "t;LV Bus 1;small;LV1.101", "u;LV Bus 9;small;LV2.101"],
+    "TransformerType": ["id;sR", "small;0.016"],
+    "Load": ["id;node;profile;pLoad;subnet", "h;LV Bus 1;H0;0.004;LV1.101"],
+    "RES": ["id;node;profile;pRES;subnet", "p;LV Bus 2;PV;0.02;LV1.101"],
+    "Storage": ["id;node;eStore;sR;etaStore;subnet", "s;LV Bus 2;0.01;0.003;1;LV1.101"],
+    "LoadProfile": ["time;H0_pload", "25.07.2016 23:45;9", *(f"{time};0.5" for time in DAY)],
+    "RESProfile": ["time;PV", *(f"{time};{int(' 12:' in time)}" for time in DAY)],
+}
+
+
+@pytest.fixture
+def run_example(monkeypatch):
+    monkeypatch.setattr(sys, "argv", ["example"])
+    monkeypatch.setattr(vicinal, "run", partial(vicinal.run, plot=False))
+    return lambda name: runpy.run_path(str(DOCS / "examples" / "convex" / f"{name}.py"))
+
+
+def test_the_garage_keeps_its_limit_at_the_least_cost(run_example, capsys):
+    names = run_example("garage")
+    assert "scheduled: peak 40 kW" in capsys.readouterr().out
+    best = solve_centrally(names["environment"] | {"agents": names["VEHICLES"]})
+    assert names["result"].cost == pytest.approx(best, rel=2e-6)
+
+
+@pytest.mark.filterwarnings("ignore:the matrix subclass:PendingDeprecationWarning")
+def test_nodal_prices_match_pypower(run_example):
+    pytest.importorskip("pypower")
+    names = run_example("power_flow")
+    assert np.ptp(names["prices"]) > 0.2  # a line is congested
+    assert names["prices"] == pytest.approx(names["reference"]["bus"][:, names["LAM_P"]], abs=1e-5)
+    assert names["result"].cost == pytest.approx(names["reference"]["f"], rel=1e-7)
+
+
+def test_the_feeder_stores_what_its_line_cannot_carry(run_example, tmp_path, monkeypatch):
+    folder = tmp_path / "simbench" / "networks" / "1-complete_data-mixed-all-2-sw"
+    folder.mkdir(parents=True)
+    (tmp_path / "simbench" / "__init__.py").touch()
+    for name, lines in GRID.items():
+        (folder / f"{name}.csv").write_text("\n".join(lines))
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.delitem(sys.modules, "simbench", raising=False)
+    result, rating = run_example("feeder")["result"], 3**0.5 * 4
+    assert result.loads["bus1-bus2"][12] == pytest.approx(-rating, abs=1e-4)
+    # The load takes 48 kWh. The sun supplies the line's rating, and 3 kWh that pass through the battery.
+    assert result.cost == pytest.approx(0.25 * (48 - rating - 3) + 0.02 * 6, abs=1e-4)
