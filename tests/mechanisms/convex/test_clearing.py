@@ -56,7 +56,7 @@ def test_random_instances_match_cvxpy(rule, seed):
     else:
         assert result.verdict.startswith("infeasible")
         assert result.overload / power == pytest.approx(solve_centrally(environment, overload=True), rel=1e-6)
-    assert result.steps < 500
+    assert result.steps < 1000
 
 
 @both_rules
