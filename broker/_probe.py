@@ -152,12 +152,13 @@ class BrokerProbe:
         sessions: list[_Session] = []
         deadline = time.monotonic() + self.timeout
         try:
-            # Connect one at a time and stop at the first refusal. Mosquitto 2.0 can miscount after a refusal
-            # and then admit more clients than its limit.
+            # Connect one at a time, so that a limit on bursts is not mistaken for one on connections.
             while len(sessions) < count and time.monotonic() < deadline:
                 sessions.append(session := _Session(self))
                 await session.transport.open(self.timeout)
         except BrokerError:
+            if len(sessions) == 1:
+                raise
             return len(sessions) - 1
         else:
             return None

@@ -6,6 +6,7 @@ The adapter works around the following behaviour of aiomqtt:
 - It warns about more than ten concurrent ``publish`` calls, so a single task sends all messages in order.
 - It leaves Nagle's algorithm enabled by default.
 - It misses a connection that closes before CONNACK, and leaks one on which CONNACK never arrives.
+- It can register a closed socket with the event loop.
 - It keeps waiting for a SUBACK after the connection is lost.
 """
 
@@ -256,6 +257,20 @@ class _Client(aiomqtt.Client):
         # closed connection. aiomqtt's __aenter__ holds the lock during an attempt.
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
+
+    def _on_socket_register_write(self, client: Any, userdata: Any, sock: Any) -> None:
+        def write() -> None:
+            try:
+                client.loop_write()
+            except Exception as error:
+                if not self._disconnected.done():
+                    self._disconnected.set_exception(error)
+
+        def register() -> None:
+            if sock.fileno() >= 0:  # the broker may have closed the connection in the meantime
+                self._loop.add_writer(sock.fileno(), write)
+
+        self._loop.call_soon_threadsafe(register)
 
     def shut(self) -> None:
         """Shut down the socket, if any. paho then sees the end of the stream and cleans up."""

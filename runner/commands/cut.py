@@ -67,7 +67,10 @@ def _change(place: Path, agents: list[str], *, severed: bool) -> int:
     after = [one for one in before if one != link] if agents else []
     if severed and link is not None:
         after.append(link)
-    cuts.write(where, after)
+    try:
+        cuts.write(where, after)
+    except OSError as error:
+        raise UserError(f"{where / cuts.NAME}: cannot be written: {error.strerror or error}") from None
     if project:
         _tell_containers(where, {agent for one in (*before, *after) for agent in one}, after)
     sys.stdout.write(f"{where}: cut links: {_some([f'{i} to {j}' for i, j in sorted(after)]) or 'none'}\n")

@@ -5,10 +5,10 @@ run directory, and the runner polls that file.
 from __future__ import annotations
 
 import json
-import os
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
+from vicinal.runner.record.files import complete
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,9 +39,8 @@ def read(directory: Path) -> Links:
 
 def write(directory: Path, links: Links) -> None:
     """Atomically replace the list of cut links."""
-    temporary = directory / f"{NAME}.tmp"
-    temporary.write_text(json.dumps(sorted(links)) + "\n", "utf-8")
-    os.replace(temporary, directory / NAME)
+    with complete(directory / NAME) as temporary:
+        temporary.write_text(json.dumps(sorted(links)) + "\n", "utf-8")
 
 
 class Cuts:

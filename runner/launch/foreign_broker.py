@@ -44,6 +44,15 @@ async def probe(
         BrokerError: if the broker cannot be reached or lacks something, which the text names.
     """
     tests = BrokerProbe(address, client, f"{run}/runner/probe", PROBE_TIMEOUT)
+    # Count connections first, because Mosquitto 2.0.11 admits one more client for each that has disconnected.
+    # Use gmqtt, which needs only one file descriptor and no thread for each.
+    accepted = await replace(tests, client="gmqtt").find_connection_limit(open_files._reserve(connections))
+    if accepted is not None:
+        raise BrokerError(
+            f"{address}: accepted only {accepted:,} connections, and the run needs {connections:,}; raise "
+            "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
+            "--set broker.connections=host"
+        )
     if not await tests.delivers():
         raise BrokerError(
             f"{address}: accepts connections but did not deliver a message on {tests.topic} within "
@@ -57,14 +66,6 @@ async def probe(
         warn(f"{address}: did not publish a last will; only heartbeats will reveal a crashed agent")
     if message_bytes and (limit := await tests.find_size_limit(message_bytes)) is not None:
         raise BrokerError(describe_size_limit(address, message_bytes, limit))
-    # Count connections with gmqtt, which needs only one file descriptor and no thread for each.
-    accepted = await replace(tests, client="gmqtt").find_connection_limit(open_files._reserve(connections))
-    if accepted is not None:
-        raise BrokerError(
-            f"{address}: accepted only {accepted:,} connections, and the run needs {connections:,}; raise "
-            "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
-            "--set broker.connections=host"
-        )
 
 
 async def clean_up(address: Address, client: Any, agents: Sequence[str], run: str, warn: Warn) -> None:

@@ -306,6 +306,21 @@ async def test_a_connection_lost_while_subscribing_is_reported_before_the_timeou
             await client.transport.subscribe([SAY_A], 10 * WAIT)
 
 
+@pytest.mark.parametrize("library", ["aiomqtt"])
+async def test_a_socket_that_closes_before_a_pending_write_is_not_registered(make):
+    errors = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
+    async with fake_server(CONNACK) as address:
+        client = make(address)
+        await client.transport.open(WAIT)
+        inner = client.transport._client
+        inner._client.publish(SAY_A, b"x")
+        inner.shut()
+        inner._client.loop_read()
+        await client.until(lambda: client.lost)
+    assert errors == []
+
+
 async def test_unanswered_subscription(make):
     async with fake_server(CONNACK) as address:
         client = make(address)

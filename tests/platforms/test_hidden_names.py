@@ -98,6 +98,8 @@ def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
         "deploy kubernetes star-9 --out project",
         "record star-9 --access access.json",
         "check run --probe",
+        "deviate star-9 --agent a02 --strategy shift --over broker",
+        "reproduce chapter4 --over broker",
     ]
     results = json.loads(python("windows", "-c", COMMANDS, *commands))
     results["node"] = 2, python("windows", "-m", "vicinal.node", "--part", "part.json", code=2)

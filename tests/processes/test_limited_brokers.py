@@ -8,9 +8,11 @@ from functools import partial
 
 import pytest
 
+from tests.broker.conftest import nobody
 from tests.broker.limited import LimitedBroker
 from tests.processes.live import outcome
 from vicinal.broker._probe import BrokerProbe
+from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.node.process.connection import Connection
 from vicinal.runner import RunFailed, UserError, run_async
@@ -49,6 +51,37 @@ async def test_the_probe_accepts_exact_limits_and_leaves_no_retained_message(cli
             broker.address, client, "r", connections=20, message_bytes=3000, warn=pytest.fail
         )
         assert broker.retained == {}
+
+
+@pytest.mark.mosquitto
+@pytest.mark.parametrize(
+    ("setting", "message"),
+    [
+        ("max_connections 5", "only 5 connections"),
+        ("retain_available false", "allow retained messages"),
+        ("max_packet_size 2000", r"only up to 1,9\d\d"),
+        ("message_size_limit 2000", "only up to 2,000"),
+    ],
+)
+async def test_the_probe_names_a_setting_of_mosquitto(setting, message, tmp_path):
+    try:
+        program = find_server("mosquitto")
+    except BrokerError as error:
+        pytest.skip(str(error))
+    with nobody() as address:
+        (tmp_path / "conf").write_text(
+            f"listener {address.port} 127.0.0.1\nallow_anonymous true\n{setting}\n"
+        )
+    server = await asyncio.create_subprocess_exec(
+        program, "-c", tmp_path / "conf", stderr=asyncio.subprocess.PIPE
+    )
+    try:
+        await server.stderr.readuntil(b" running\n")
+        with pytest.raises(BrokerError, match=message):
+            await foreign_broker.probe(address, "gmqtt", "r", connections=10, message_bytes=3000)
+    finally:
+        server.kill()
+        await server.communicate()
 
 
 async def test_a_run_without_wills_does_not_require_them():

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
+from vicinal.runner._platform import require_posix
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -104,6 +105,8 @@ def main(arguments: argparse.Namespace) -> int:
     Raises:
         UserError: if the scenario, an agent, the strategy or a size is invalid.
     """
+    if arguments.over == "broker":
+        require_posix("--over broker")
     from rich.console import Console
 
     from vicinal.node.protocol.imports import extend_path

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface import plugins
 from vicinal.interface.nearest import did_you_mean
 from vicinal.interface.reproduction import ReproduceOptions
+from vicinal.runner._platform import require_posix
 from vicinal.runner.commands.simulate.command import MOST_JOBS
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.record import directory
@@ -42,6 +43,8 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if the options are invalid or incompatible.
         RunFailed: if a run fails.
     """
+    if arguments.over == "broker":
+        require_posix("--over broker")
     from rich.console import Console
 
     name, known = arguments.what, plugins.reproductions()
