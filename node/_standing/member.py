@@ -18,7 +18,12 @@ from vicinal.node._standing.clock import IntervalClock
 from vicinal.node._standing.decision import Decision
 from vicinal.node._standing.inputs import InputUpdate
 from vicinal.node._standing.ledger import LedgerError
-from vicinal.node._standing.participation import DEVICE_SILENT, Participation, acknowledgement_timeout
+from vicinal.node._standing.participation import (
+    DEVICE_SILENT,
+    Participation,
+    VetoBackoff,
+    acknowledgement_timeout,
+)
 from vicinal.node._standing.pool import InputError, NoDecision, Occasion
 from vicinal.node.protocol._user_code import locate
 
@@ -109,6 +114,7 @@ class Member:
         self._channel = Channel(name, nonce, publish, monotonic, self._receive_catch_up, self._set_problem)
         self.rejected = self._channel.rejected
         self._catch_up = CatchUp(ledger)
+        self._backoff = VetoBackoff()
         self._participation: Participation | None = None
         self._pending_terms: list[tuple[NetworkConfig, Pool]] = []
         self._events: deque[Callable[[], object]] = deque()
@@ -277,6 +283,7 @@ class Member:
         if self._participation:
             self._participation.abandon()
             self._channel.driver.conversation.close()
+        self._backoff.record(self._participation.ballot if self._participation else None)
         while self._pending_terms and self._pending_terms[0][0].first_decision <= number:
             self.config, self._pool = self._pending_terms.pop(0)
         irregularity = clock.advance(number, self.config)
@@ -327,7 +334,7 @@ class Member:
             return f"the network file applies from decision {self.config.first_decision}"
         if self.config.size and number in self._account.state.limits.blocked:
             return "the ledger is new, so the limit is 0 until any earlier vote has expired"
-        return self.problems.get("ledger") or self.problems.get("device")
+        return self.problems.get("ledger") or self.problems.get("device") or self._backoff.reason
 
     def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
         account, clock = self._account, self._clock

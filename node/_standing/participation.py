@@ -21,11 +21,41 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 DEVICE_SILENT = "this member's device has not acknowledged its schedule"
+# The most decisions that a member skips after a veto.
+_LONGEST_PAUSE = 16
 
 
 def acknowledgement_timeout(config: NetworkConfig) -> float:
     """Return the longest time in seconds that a vote waits for the device and the ledger."""
     return min(max(config.grace, config.guard), config.interval / 2)
+
+
+class VetoBackoff:
+    """Keeps a member out of some decisions after it has vetoed several in a row.
+
+    Otherwise a device or disk that works, but always too slowly, would make every decision fail for everyone.
+    """
+
+    def __init__(self) -> None:
+        self._remaining = self._next_pause = 0
+        self._cause = ""
+
+    def record(self, ballot: Ballot | None) -> None:
+        """Account for the decision that has just ended. The ballot is None if the member stayed out."""
+        if ballot is None:
+            self._remaining = max(0, self._remaining - 1)
+        elif ballot.veto is not None:
+            self._remaining, self._cause = self._next_pause, ballot.veto.name.lower()
+            self._next_pause = min(max(1, 2 * self._next_pause), _LONGEST_PAUSE)
+        elif ballot.voted:
+            self._next_pause = 0
+
+    @property
+    def reason(self) -> str | None:
+        """Why the member must stay out of the next decision, or None."""
+        return (
+            f"this member's {self._cause} was repeatedly too late for the vote" if self._remaining else None
+        )
 
 
 class Participation:

@@ -9,8 +9,6 @@ from collections import deque
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies._network_file import load_network
-
 from vicinal.node._standing.ledger import Ledger, LedgerError
 from vicinal.runner._standing.addresses import StrPath, home_address
 from vicinal.runner._standing.credentials import read_login
@@ -18,15 +16,15 @@ from vicinal.runner._standing.service import AgentService, OwnerSettings
 from vicinal.runner._standing.state import LEDGER, file_version, lock_folder
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._network_file import load_network
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Mapping
 
-    from vicinal.topologies._network_file import NetworkFile
-
     from vicinal.node._standing.decision import Decision
     from vicinal.node._standing.pool import Pool
     from vicinal.node._standing.schedule import Schedule
+    from vicinal.topologies._network_file import NetworkFile
 
 _log = logging.getLogger("vicinal.agent")
 # The number of unread decisions that are kept in memory.

@@ -10,8 +10,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies._network_file import load_network
-
 from vicinal.broker._standing import MemberTopics
 from vicinal.node._standing.member import Member
 from vicinal.runner._standing import messages
@@ -22,11 +20,10 @@ from vicinal.runner._standing.owner_topics import OwnerTopics
 from vicinal.runner._standing.state import WriterThread, file_version
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._network_file import load_network
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-
-    from vicinal.topologies._network_file import NetworkFile
 
     from vicinal.broker.transport import Address
     from vicinal.node._standing.decision import Decision
@@ -34,6 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Pool
     from vicinal.node._standing.schedule import Schedule
     from vicinal.runner._standing.credentials import Login
+    from vicinal.topologies._network_file import NetworkFile
 
 _log = logging.getLogger("vicinal.agent")
 # Seconds between checks for a changed network file.

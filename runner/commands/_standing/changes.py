@@ -28,9 +28,8 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Iterable
 
-    from vicinal.topologies._network_file import NetworkFile
-
     from vicinal.node._standing.config import NetworkConfig
+    from vicinal.topologies._network_file import NetworkFile
 
 # Seconds to wait for the broker, and then for an agent's retained report of its fallback share.
 _CONNECT_TIMEOUT, _REPORT_TIMEOUT = 30.0, 5.0

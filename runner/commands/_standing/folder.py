@@ -16,8 +16,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies._network_file import load_network, parse_network
-
 from vicinal.broker import access
 from vicinal.broker._standing import OPERATOR, network_grants, owner_user
 from vicinal.runner._standing.addresses import network_address
@@ -25,16 +23,16 @@ from vicinal.runner._standing.credentials import Login
 from vicinal.runner._standing.state import file_version
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._network_file import load_network, parse_network
 from vicinal.topologies._toml import format_entry, format_key
 from vicinal.topologies.scenario import read
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.topologies._network_file import NetworkFile
-
     from vicinal.broker.embedded import Server
     from vicinal.broker.transport import Address
+    from vicinal.topologies._network_file import NetworkFile
 
 NETWORK, AUTHORITY = "network.toml", "ca.pem"
 CERTIFICATE, KEY, _STATE = "broker/certificate.pem", "broker/key.pem", "broker/state.json"

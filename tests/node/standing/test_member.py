@@ -113,6 +113,19 @@ def test_silent_device_costs_the_others_one_decision(street):
     assert street.sites["a"].member.problems == {}
 
 
+def test_device_that_is_always_too_slow_does_not_block_the_others(street):
+    street.delays["a", "schedule/ack"] = (3.0,)
+    street.run(14)
+    assert [k for k in range(101, 115) if street.entry("b", k).status != "confirmed"] == [
+        101,
+        102,
+        104,
+        107,
+        112,
+    ]
+    assert "device was repeatedly too late" in street.entry("a", 114).reason
+
+
 def test_full_disk_costs_the_others_one_decision(street):
     street.run_until(999)
     street.sites["a"].disk_full = True

@@ -1,0 +1,277 @@
+"""Check the guarantees of standing networks under random faults, in virtual time.
+
+python -m benchmarks.standing_faults [--seeds 1000] [--first 0]
+python -m benchmarks.standing_faults --memory 10000
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import random
+import sys
+import tempfile
+import time
+from collections import Counter, defaultdict
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from benchmarks.standing_audit import Audit
+from vicinal.runner.virtual._standing import VirtualStandingNetwork
+from vicinal.topologies._network_file import NetworkFile, parse_network
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from vicinal.node._standing.decision import Decision
+
+# Seeds cycle through these kinds of network. The cheaper kinds recur more often.
+_GOODS = ("summary", "private-goods", "several-goods")
+KINDS = (*_GOODS, "unicast", "convex", *_GOODS, *_GOODS[:2])
+INTERVAL, GUARD, STEP = 30.0, 4.0, 0.001
+START = 1_800_000_000 - INTERVAL / 2
+# Faults are injected for FAULTY intervals. The network must recover within the following CALM intervals.
+FAULTY, CALM = 5, 3
+FOUNDERS, NEWCOMER = "abcd", "e"
+
+
+def build_network(kind: str, edges: Sequence[Sequence[str]], shares: dict[str, float]) -> NetworkFile:
+    """Return a network whose fallback shares use up every capacity."""
+    members, total = list(shares), sum(shares.values())
+    tables: dict[str, Any] = {
+        "topology": {"nodes": members, "edges": [list(edge) for edge in edges if set(edge) <= set(members)]},
+        "decisions": {"interval": INTERVAL, "guard": GUARD, "grace": 3.0, "step": STEP},
+        "fallback": shares,
+        "environment": {"capacities": [total]},
+        "mechanism": {"name": kind},
+    }
+    if kind == "several-goods":
+        tables["mechanism"]["name"] = "summary"
+        tables["environment"] = {"capacities": [total, 2 * total]}
+        tables["fallback"] = {member: [share, 2 * share] for member, share in shares.items()}
+    elif kind == "unicast":
+        spur = sorted({*edges[0], *edges[1]})  # three members in a row
+        links = {"trunk": {"capacity": total, "agents": members}, "spur": {"capacity": 3, "agents": spur}}
+        tables["environment"] = {"kind": "network", "links": links}
+        tables["fallback"] = {m: {"trunk": x, "spur": float(m in spur)} for m, x in shares.items()}
+    elif kind == "convex":
+        del tables["mechanism"]
+        tables["environment"] = {"kind": "convex", "periods": 3, "limits": {"feeder": {"upper": total}}}
+    return parse_network(Path("campaign.toml"), tables)
+
+
+def draw_input(kind: str, rng: random.Random, now: float) -> dict[str, Any]:
+    """Return a random private input."""
+    if kind == "unicast":
+        return {"family": "log", "w": rng.uniform(1, 8)}
+    if kind == "convex":
+        periods = rng.randint(3, 7)
+        energy = rng.uniform(0.5, 5) * periods * INTERVAL / 3600
+        depart = now + (periods + 1) * INTERVAL
+        return {"device": "vehicle", "power": 11.0, "quadratic": 0.05, "energy": energy, "depart": depart}
+    goods = range(2 if kind == "several-goods" else 1)
+    return {"theta": [-rng.uniform(0.3, 1) for _ in goods], "sigma": [rng.uniform(1, 14) for _ in goods]}
+
+
+class Trial:
+    """One seed of the campaign: a random network, its faults and its membership changes."""
+
+    def __init__(self, seed: int) -> None:
+        self.kind, self._rng = KINDS[seed % len(KINDS)], random.Random(seed)
+        rng = self._rng
+        self.counts: Counter[str] = Counter()
+        self._loss, self._device_loss = rng.choice((0, 0, 0.02, 0.1)), rng.choice((0, 0.1, 0.4))
+        self._skew = GUARD * rng.choice((0.05, 0.45, 0.45, 0.999))
+        self._calm_at = START + FAULTY * INTERVAL
+        self._cut: dict[tuple[str, str], float] = {}  # (sender, receiver) -> the time when the link heals
+        order = rng.sample(FOUNDERS, len(FOUNDERS))
+        self._edges = [(order[k - 1], order[k]) for k in range(rng.choice((0, 0, 1)), len(order))]
+        self._edges += [(NEWCOMER, other) for other in rng.sample(FOUNDERS, rng.randint(1, 2))]
+        self._shares = dict(zip(FOUNDERS, rng.sample((0.0, 2.5, 3.5, 6.0), 4), strict=True))
+        self._file = build_network(self.kind, self._edges, self._shares)
+        # Base inputs by member, and updates by tag.
+        self._inputs = {name: draw_input(self.kind, rng, START) for name in FOUNDERS + NEWCOMER}
+        self.network = VirtualStandingNetwork(
+            self._file.config, {}, start=START, seed=seed, fate=self._deliver
+        )
+        self._audit = Audit(self.network)
+
+    def run(self) -> list[str]:
+        """Simulate the trial and return the violations of any guarantee."""
+        with self.network as network:
+            for name in FOUNDERS:
+                self._hand_over_file(name)
+            for action in 10 * [self._change_input] + [self._inject_fault]:
+                self._schedule(FAULTY * INTERVAL, action)
+            for _ in range(2):
+                self._schedule((FAULTY - 1) * INTERVAL, self._change_membership)
+            network.run_until(self._calm_at)
+            for site in network.sites.values():  # resynchronise the clocks
+                site.skew = min(site.skew, 0.45 * GUARD)
+                site.device.check_clock()
+            network.run(CALM)
+            return [*self._audit.find_violations(), *self._check_results()]
+
+    def _schedule(self, within: float, action: Callable[[], object]) -> None:
+        """Run an action at a random time in the next seconds, at the latest when the faults end."""
+        self.network.call_at(min(self.network.now + self._rng.uniform(0, within), self._calm_at), action)
+
+    def _deliver(self, rng: random.Random, src: str, dst: str, topic: str, _: float) -> Sequence[float]:
+        now, delay = self.network.now, rng.uniform(0.0005, 0.01)
+        if now >= self._calm_at:
+            return (delay,)
+        if not topic.startswith("schedule"):
+            if topic.endswith("/say") and rng.random() < 0.015 and self._is_voting(src):
+                self._schedule(0.02, self._inject_fault)
+            cut = src != dst and now < self._cut.get((src, dst), 0)
+            return () if cut or rng.random() < self._loss else (delay,)
+        if topic == "schedule" and rng.random() < 0.02:
+            self._schedule(0.1, self._inject_fault)
+        if now < self._cut.get((src, src), 0) or rng.random() < self._device_loss:
+            return ()
+        return (delay, rng.uniform(0, 2 * INTERVAL)) if rng.random() < 0.2 else (delay,)
+
+    def _is_voting(self, name: str) -> bool:
+        return any(entry.status == "unconfirmed" for entry in self.network.sites[name].ledger.latest())
+
+    def _inject_fault(self) -> None:
+        rng, network = self._rng, self.network
+        name = rng.choice(list(network.sites))
+        duration = INTERVAL * rng.choice((0.02, 0.5, 2.5))
+        fault = rng.choice(("crash", "crash", "partition", "one-way cut", "silent device", "full disk"))
+        self.counts["faults"] += 1
+        if fault == "crash":
+            network.crash(name)
+            self._schedule(duration, partial(network.restart, name))
+        elif fault == "full disk":
+            network.sites[name].disk_full = True
+            self._schedule(duration, partial(setattr, network.sites[name], "disk_full", False))
+        else:
+            side = {name, rng.choice(FOUNDERS)}
+            links = [(i, j) for i in network.sites for j in side if i not in side]
+            links += [(j, i) for i, j in links] if fault == "partition" else []
+            self._cut |= dict.fromkeys(
+                [(name, name)] if fault == "silent device" else links, network.now + duration
+            )
+
+    def _change_input(self) -> None:
+        tag = str(len(self._inputs))
+        self._inputs[tag] = draw_input(self.kind, self._rng, self.network.now)
+        self.network.set_input(self._rng.choice(list(self.network.sites)), {**self._inputs[tag], "tag": tag})
+
+    def _change_membership(self) -> None:
+        """Add or remove the newcomer, or swap two fallback shares. Owners get the file at different times."""
+        shares = self._shares
+        if self._rng.random() < 0.4:
+            first, second = self._rng.sample(FOUNDERS, 2)
+            shares[first], shares[second] = shares[second], shares[first]
+        elif shares.pop(NEWCOMER, None) is None:
+            shares[NEWCOMER] = 0.0
+        self._file = build_network(self.kind, self._edges, shares)
+        for name in shares:
+            self._schedule(INTERVAL, partial(self._hand_over_file, name))
+
+    def _hand_over_file(self, name: str) -> None:
+        if name not in self._shares:
+            return
+        config, pool = self._file.config, self._file.pool(name, self._inputs[name])
+        if name in self.network.sites:
+            self.network.reload(name, config, pool)
+        else:
+            self.network.add(
+                name, config, pool, skew=self._skew * self._rng.choice((0, self._rng.random(), 1))
+            )
+            self.network.sites[name].write_delay = self._rng.choice((0.001, 0.02, 0.2))
+
+    def _check_results(self) -> Iterator[str]:
+        for name in self._shares:
+            last = self.network.sites[name].ledger.get(self.network.config.number_at(self.network.now))
+            if last is None or last.status != "confirmed" or last.members != len(self._shares):
+                yield f"progress: {name} has not recovered: {last and last.reason}"
+        for group in self._audit.list_confirmed():
+            self.counts["confirmed"] += 1
+            self.counts["learnt late"] += sum(entry.late for entry in group.values())
+            self.counts["not learnt"] += sum(entry.status == "unconfirmed" for entry in group.values())
+            if "theta" in self._inputs["a"]:
+                yield from self._check_accuracy(group)
+
+    def _check_accuracy(self, group: dict[str, Decision]) -> Iterator[str]:
+        """Compare a decision about goods with the participants' optimum, found by bisection on the price."""
+        entries = list(group.values())
+        inputs = [self._inputs[entry.tag or name] for name, entry in group.items()]
+        theta, sigma = (np.array([own[key] for own in inputs]) for key in ("theta", "sigma"))
+        pool = np.sum([entry.fallback for entry in entries], axis=0)
+        low, high = np.zeros(len(pool)), sigma.max(axis=0)
+        for _ in range(60):
+            price = (low + high) / 2
+            optimum = np.maximum((price - sigma) / (2 * theta), 0)
+            low, high = np.where(optimum.sum(axis=0) > pool, (price, high), (low, price))
+        bound = next(entry.verdict for entry in entries if entry.verdict)["error"] + 1e-12
+        exact = [(entry.result or {})["allocation"] for entry in entries]
+        if np.abs(optimum - exact).sum(axis=0).max() > bound:
+            yield f"accuracy: the error of {entries[0].id} exceeds its bound of {bound}"
+        if np.abs(optimum - [entry.share for entry in entries]).max() > bound + STEP:
+            yield f"accuracy: a share of {entries[0].id} is off by more than a step"
+
+
+def run_campaign(seeds: range) -> int:
+    """Print each violation and the totals for each kind of network. Return the number of violations."""
+    totals: dict[str, Counter[str]] = defaultdict(Counter)
+    for done, seed in enumerate(seeds, 1):
+        began, trial = time.process_time(), Trial(seed)
+        violations = trial.run()
+        for violation in violations:
+            print(f"seed {seed} ({trial.kind}): {violation}", flush=True)
+        milliseconds = round(1000 * (time.process_time() - began))
+        totals[trial.kind].update(
+            {"seeds": 1, "violations": len(violations), **trial.counts, "CPU ms": milliseconds}
+        )
+        if done % 50 == 0:
+            print(f"{done} of {len(seeds)} seeds", file=sys.stderr, flush=True)
+    for kind, counts in totals.items():
+        print(f"{kind}: " + ", ".join(f"{name} {count}" for name, count in counts.items()))
+    return sum(counts["violations"] for counts in totals.values())
+
+
+def measure_memory(decisions: int) -> None:
+    """Print the memory of three members with ledgers on disk. An input changes before every decision."""
+    rng, file = random.Random(0), build_network("summary", ["ab", "bc", "ca"], dict.fromkeys("abc", 3.0))
+    pools = {name: file.pool(name, draw_input("summary", rng, START)) for name in "abc"}
+    statuses: Counter[str] = Counter()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        VirtualStandingNetwork(file.config, pools, start=START, folder=Path(folder)) as network,
+    ):
+        network.on_decision = lambda name, decision: statuses.update([decision.status] * (name == "a"))
+        for done in range(1, decisions + 1):
+            network.set_input(rng.choice("abc"), draw_input("summary", rng, START))
+            network.run(1)
+            if done % max(1, decisions // 10) == 0:
+                gc.collect()
+                status = Path("/proc/self/status").read_text(encoding="utf-8")
+                print(
+                    f"{done} decisions, {statuses['confirmed']} confirmed: {sys.getallocatedblocks()} Python "
+                    f"blocks, {int(status.split('VmRSS:')[1].split()[0]) / 1024:.1f} MiB resident, "
+                    f"{Path(folder, 'a', 'ledger.sqlite').stat().st_size // done} ledger bytes per decision",
+                    flush=True,
+                )
+
+
+def main() -> int:
+    """Run the benchmark that the command line selects."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--seeds", type=int, default=1000, help="the number of trials")
+    parser.add_argument("--first", type=int, default=0, help="the first seed")
+    parser.add_argument("--memory", type=int, metavar="DECISIONS", help="measure memory instead")
+    options = parser.parse_args()
+    if options.memory:
+        measure_memory(options.memory)
+        return 0
+    return int(run_campaign(range(options.first, options.first + options.seeds)) > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,49 @@
+"""Standing networks with real mechanisms: a slice of the fault campaign, memory, and a varying capacity."""
+
+import gc
+import weakref
+
+import pytest
+
+from benchmarks.standing_faults import INTERVAL, START, Trial, build_network
+from vicinal.node._standing import ballot, limits
+from vicinal.node.driver import status
+from vicinal.runner.virtual._standing import VirtualStandingNetwork
+
+
+@pytest.mark.parametrize("seed", range(13))
+def test_guarantees_hold_under_random_faults(seed):
+    assert Trial(seed).run() == []
+
+
+@pytest.mark.parametrize("module", [ballot, limits], ids=["lower before the vote", "guard time"])
+def test_campaign_detects_a_missing_rule(monkeypatch, module):
+    monkeypatch.setattr(module, "minimum", lambda *vectors: vectors[-1])
+    assert any(text.startswith("capacity") for seed in range(0, 100, 5) for text in Trial(seed).run())
+
+
+def test_members_keep_no_objects_from_old_decisions(street):
+    street.on_decision = lambda name, decision: None
+    counts = []
+    for decisions in (10, 100):
+        street.run(decisions)
+        # Leave out two bounded stores: the cache of decoded statuses, and sqlite3's references to cursors.
+        status._known.cache_clear()
+        gc.collect()
+        counts.append(sum(type(item) is not weakref.ref for item in gc.get_objects()))
+    assert street.statuses(210) == ["confirmed"] * 3
+    assert counts[1] - counts[0] < 100
+
+
+def test_base_load_member_varies_the_capacity_of_the_others():
+    file = build_network("summary", ["ab", "bh", "ha"], {"a": 3.0, "b": 3.0, "h": 14.0})
+    pools = {name: file.pool(name, {"theta": -0.5, "sigma": 20.0}) for name in "ab"}
+    pools["h"] = file.pool("h", {"theta": -0.5, "sigma": 1.0, "floor": 14.0, "ceiling": 14.0})
+    with VirtualStandingNetwork(file.config, pools, start=START) as network:
+        for load, share in ((4.0, 8.0), (0.3, 9.85), (12.0, 4.0)):
+            network.set_input("h", {"floor": load, "ceiling": load, "expires": network.now + 2 * INTERVAL})
+            network.run(2)
+            assert [site.device.limit for site in network.sites.values()] == [(share,), (share,), (load,)]
+        network.run(1)  # the last forecast has expired
+        assert [site.device.limit for site in network.sites.values()] == [(3.0,), (3.0,), (14.0,)]
+        assert network.peak == (20.0,)
