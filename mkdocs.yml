@@ -170,6 +170,7 @@ nav:
       - architecture.md
       - Limits: limits.md
       - Privacy and isolation: privacy.md
+      - Guarantees of standing networks: standing-guarantees.md
       - Queues and floods: backpressure.md
       - Time and memory: project/benchmarks.md
       - Rounds and gains: project/rounds.md
