@@ -302,7 +302,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         why = (str(error) or type(error).__name__) + locate(error)
         if isinstance(error, UtilityError):
             why = f"the agents finished, but the optimum could not be computed: {why}"
-        directory.write_json(run_dir / "failed.json", {"error": why})
+        directory._write_failure(run_dir, why, chosen.warn)
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
@@ -326,14 +326,19 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
 def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
     """Merge the chunks of a finished run's record, and return the measurements for judging the run."""
     # A judge written by the user receives every stored round, because it may depend on all of them.
-    whole = loaded._thins_record or not loaded.family.judge.__module__.startswith("vicinal.")
+    whole = not loaded.family.judge.__module__.startswith("vicinal.")
     try:
         parquet.merge(run_dir, thin=loaded._thins_record)
-        record = parquet.read(run_dir) if whole else parquet._read_sample(run_dir)
+        thinned = loaded._thins_record
     except (parquet.RecordError, OSError) as error:
+        thinned = False
+        warn(f"{error}; the record remains in its chunks")
+    try:
+        record = parquet.read(run_dir) if whole or thinned else parquet._read_sample(run_dir)
+    except OSError as error:
         warn(str(error))
         return None
-    if loaded._thins_record and record.thinned_from is not None:
+    if thinned and record.thinned_from is not None:
         warn(_thinning.describe(record.thinned_from))
     return record
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
+from vicinal.runner.record.files import _write_file
 
 if TYPE_CHECKING:
     import argparse
@@ -52,9 +53,13 @@ def main(arguments: argparse.Namespace) -> int:
     path = path.with_suffix(".toml")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("x", encoding="utf-8") as file:
-            file.write(f"#:schema ./{SCHEMA}\n{text}")
-        path.with_name(SCHEMA).write_text(_format_schema(), encoding="utf-8")
+        path.touch(exist_ok=False)
+        try:
+            _write_file(path, f"#:schema ./{SCHEMA}\n{text}".encode())
+            _write_file(path.with_name(SCHEMA), _format_schema().encode())
+        except OSError:
+            path.unlink()
+            raise
     except OSError as error:
         raise UserError(f"{error.filename or path}: {error.strerror}; choose another name") from None
     sys.stdout.write(f"wrote {path} ({mechanism}) and {SCHEMA}\nnext: vicinal run {shlex.quote(str(path))}\n")

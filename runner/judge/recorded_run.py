@@ -153,8 +153,8 @@ def _result(directory: Path) -> dict[str, Any]:
         raise UserError(f"{directory / 'failed.json'}: the run did not end: {error}; expected a finished run")
     if not (directory / "result.json").exists():
         raise UserError(
-            f"{directory / 'result.json'}: missing: the run is still being written, or was killed; "
-            "expected a finished run"
+            f"{directory / 'result.json'}: missing: the run is still being written, or was killed, or "
+            "its disk was full; expected a finished run"
         )
     return read_object(directory / "result.json")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
@@ -52,7 +53,8 @@ def writing(path: Path) -> Iterator[Path]:
         with complete(path) as temporary:
             yield temporary
     except OSError as error:
-        raise RecordError(f"cannot write {path}: {error.strerror or error}") from error
+        cause = os.strerror(error.errno) if error.errno else error  # shorter than pyarrow's own text
+        raise RecordError(f"cannot write {path}: {cause}") from error
 
 
 def write_pieces(pieces: Iterable[Record], path: Path) -> bool:

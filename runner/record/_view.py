@@ -17,6 +17,7 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.legend import Legend, Link, Quantity
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.runner.record.files import _write_file
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.scenario import LoadedScenario
@@ -89,9 +90,7 @@ def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: R
 
 
 def _write(directory: Path, view: Mapping[str, Any]) -> None:
-    temporary = directory / f"{NAME}.tmp"
-    temporary.write_text(json.dumps(view, default=_encode), encoding="utf-8")
-    temporary.replace(directory / NAME)
+    _write_file(directory / NAME, json.dumps(view, default=_encode).encode())
 
 
 def _encode(value: Any) -> Any:

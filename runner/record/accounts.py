@@ -12,7 +12,7 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.errors import UserError
-from vicinal.runner.record.files import complete
+from vicinal.runner.record.files import _encode_plain_json, complete
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -40,9 +40,11 @@ def write(directory: Path, reports: Mapping[str, Mapping[str, Any]]) -> None:
     Raises:
         OSError: if they cannot be written.
     """
-    with complete(directory / NAME) as temporary, temporary.open("w", encoding="utf-8") as file:
+    with complete(directory / NAME) as temporary, temporary.open("wb") as file:
         for agent in sorted(reports):
-            file.write(json.dumps(_finite(reports[agent]), allow_nan=False) + "\n")
+            report = reports[agent]
+            line = _encode_plain_json(report) or json.dumps(_finite(report), allow_nan=False).encode()
+            file.write(line + b"\n")
 
 
 def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[str, dict[str, Any]]:

@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 from vicinal.interface.nearest import nearest
 from vicinal.runner.errors import UserError
+from vicinal.runner.record.files import _encode_plain_json, _write_file, complete
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -122,14 +123,9 @@ def announce(directory: Path, **content: Any) -> None:
     path = directory / LIVE
     whole = {"pid": os.getpid(), "host": platform.node(), **content}
     try:
-        # Write to a temporary file and rename it, so that readers never see a partial file.
-        with open(
-            os.open(path.with_suffix(".tmp"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600),
-            "w",
-            encoding="utf-8",
-        ) as file:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+        with complete(path) as temporary, open(os.open(temporary, flags, 0o600), "w") as file:
             json.dump(whole, file)
-        os.replace(path.with_suffix(".tmp"), path)
     except OSError as error:
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None
 
@@ -150,11 +146,16 @@ def traced(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
         why = str(error) or type(error).__name__
         if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
             why = "interrupted by Ctrl-C, a signal or cancellation"
-        try:
-            write_json(directory / "failed.json", {"error": why})
-        except OSError as unwritten:  # for example a full disk; do not mask the original error
-            warn(f"could not write failed.json: {unwritten}")
+        _write_failure(directory, why, warn)
         raise
+
+
+def _write_failure(directory: Path, why: str, warn: Callable[[str], None]) -> None:
+    """Write ``failed.json``. If that fails too, only warn, so that the run's own error is not masked."""
+    try:
+        write_json(directory / "failed.json", {"error": why})
+    except OSError as error:
+        warn(f"could not write failed.json: {error}")
 
 
 def conclude(directory: Path) -> None:
@@ -164,8 +165,9 @@ def conclude(directory: Path) -> None:
 
 
 def write_json(path: Path, data: Any) -> None:
-    """Write strict JSON, rejecting NaN and infinities."""
-    path.write_text(json.dumps(data, indent=2, allow_nan=False) + "\n", encoding="utf-8")
+    """Write strict JSON atomically, rejecting NaN and infinities."""
+    text = _encode_plain_json(data, indent=2) or json.dumps(data, indent=2, allow_nan=False).encode()
+    _write_file(path, text + b"\n")
 
 
 def read_object(path: Path) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,6 +32,44 @@ def complete(path: str | os.PathLike[str]) -> Iterator[Path]:
         with contextlib.suppress(OSError):  # do not mask the original exception
             temporary.unlink()
         raise
+
+
+def _write_file(path: Path, content: bytes) -> None:
+    """Write a file completely or not at all. An existing file keeps its permissions.
+
+    Raises:
+        OSError: naming ``path``.
+    """
+    try:
+        if path.is_symlink() or (path.exists() and not _is_replaceable(path)):
+            path.write_bytes(content)
+            return
+        with complete(path) as temporary, temporary.open("wb") as file:
+            if path.exists():
+                shutil.copymode(path, temporary)
+            file.write(content)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from error
+
+
+def _is_replaceable(path: Path) -> bool:
+    """Return whether a path is a writable regular file in a writable folder, unlike a pipe or a device."""
+    return path.is_file() and os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
+
+
+def _encode_plain_json(data: Any, indent: int | None = None) -> bytes | None:
+    """Encode data with pydantic's JSON encoder, which is about ten times faster than the ``json`` module.
+
+    Return None if the data needs the ``json`` module: for unknown types, non-ASCII text, or anything that
+    looks like a non-finite number.
+    """
+    from pydantic_core import to_json
+
+    try:
+        text = to_json(data, indent=indent, inf_nan_mode="constants")
+    except ValueError:
+        return None
+    return text if text.isascii() and b"NaN" not in text and b"Infinity" not in text else None
 
 
 def read_json(path: Path, what: str) -> Any:

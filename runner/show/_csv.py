@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.runner.errors import UserError
+from vicinal.runner.record.files import _write_file
 from vicinal.runner.show.frame import _outcome_columns, columns_of
 
 if TYPE_CHECKING:
@@ -37,7 +38,7 @@ def write_csv(columns: Mapping[str, Sequence[Any]], path: str | os.PathLike[str]
     if path is not None:
         try:
             # Start non-ASCII files with a byte order mark, which Excel needs to recognise UTF-8.
-            Path(path).write_bytes(content.encode("ascii" if content.isascii() else "utf-8-sig"))
+            _write_file(Path(path), content.encode("ascii" if content.isascii() else "utf-8-sig"))
         except OSError as error:
             raise UserError(f"{path}: cannot be written: {error.strerror or error}") from None
     return content

@@ -16,6 +16,7 @@ from vicinal.mechanisms.dynamic.solver import solver
 from vicinal.node.consensus.sealed import drawn_secret
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.part import AgentConfig
+from vicinal.runner.record.files import _write_file
 from vicinal.runner.record.parquet import RecordError
 
 if TYPE_CHECKING:
@@ -126,7 +127,7 @@ def solve(delta: float, unexpected: str) -> SolvedGame:
 
 def save(games: list[SolvedGame], path: Path) -> None:
     """Save the solved games as JSON."""
-    path.write_text(json.dumps([asdict(game) for game in games], allow_nan=False), "utf-8")
+    _write_file(path, json.dumps([asdict(game) for game in games], allow_nan=False).encode())
 
 
 def load(path: Path) -> list[SolvedGame]:
