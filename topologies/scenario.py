@@ -194,14 +194,17 @@ class LoadedScenario:
     def parts(self, run: str) -> dict[str, AgentConfig]:
         """Return each agent's configuration for a run: its private input, its neighbours and the rules."""
         recovery, recorded = self.spec.recovery, self.recorded
+        every = self.spec.record.every
         parts = self.game().parts(
             run,
-            record_every=self.spec.record.every,
+            record_every=every if len(recorded) == len(self.graph) else 0,
             tick=self.spec.synchrony.period,
             on_down=recovery.on_down,
             grace=recovery.grace,
         )
-        return {i: part if i in recorded else replace(part, record_every=0) for i, part in parts.items()}
+        return parts | {
+            i: replace(parts[i], record_every=every) for i in recorded if not parts[i].record_every
+        }
 
     @property
     def recorded(self) -> frozenset[str]:

@@ -15,13 +15,14 @@ import numpy as np
 from vicinal.node.protocol import Say, together
 from vicinal.node.protocol.shapes import AMOUNT, many
 from vicinal.node.utilities import BoundedUtility, build
+from vicinal.node.utilities.many import _join_quadratics
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Mapping
 
     from vicinal.node.consensus.extremes import Numbers
     from vicinal.node.protocol import Heard, Protocol
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
 # Best-response play counts as too slow if the utilities' curvatures differ by more than this factor. The
@@ -93,6 +94,12 @@ def contribute(utility: Utility) -> Numbers:
     The input describes the slopes, curvatures and bounds of its utility as non-negative numbers. ``derive``
     computes the estimate from the maxima of these numbers over all agents.
     """
+    flags = float(not utility.separable), float(not utility.curvature[0].all())
+    return (*flags, *_magnitudes(utility).ravel().tolist())
+
+
+def _magnitudes(utility: Utility) -> Matrix:
+    """Return the sizes of a utility's slopes, curvatures and bounds, with shape (6, goods)."""
     low, high = bounds_of(utility)
     smallest = np.clip(0.0, low, high)
     flattest, steepest = utility.curvature
@@ -104,7 +111,7 @@ def contribute(utility: Utility) -> Numbers:
         np.clip(-low, 0.0, _UNLIMITED),
         np.where(np.isfinite(high), high, np.where(np.isfinite(low), low, 0.0)),
     )
-    return (float(not utility.separable), float(not flattest.all()), *np.abs(columns).ravel().tolist())
+    return np.asarray(np.abs(columns))
 
 
 def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
@@ -151,7 +158,10 @@ def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Sca
     """Compute centrally the typical share and price on which agents with these utility functions
     will agree.
     """
-    maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
+    if (joined := _join_quadratics(own)) is not None:
+        maxima = np.append([0.0, 0.0], _magnitudes(joined).reshape(6, len(own), -1).max(axis=1))
+    else:
+        maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
     return derive(tuple(maxima.tolist()), rules, len(own))
 
 

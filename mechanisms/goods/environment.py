@@ -96,6 +96,19 @@ class PrivateGoodsEnvironment(Environment):
 
         return build(own).value(np.asarray(amounts, float))
 
+    def worth(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
+        """Return each agent's utility for its allocation."""
+        from vicinal.mechanisms.goods._quadratic import QuadraticProblem
+
+        # A subclass may define other values, or be used with other rules.
+        usual = type(self).value is PrivateGoodsEnvironment.value and game.rules.keys() & {
+            "capacities",
+            "features",
+        }
+        if usual and (problem := QuadraticProblem.build(game.rules, {i: game.private[i] for i in amounts})):
+            return dict(zip(amounts, problem.evaluate(amounts), strict=True))
+        return super().worth(game, amounts)
+
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return the utility's formula and parameters for display."""
         given = {key: value for key, value in own.items() if key != "family"}

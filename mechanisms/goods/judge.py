@@ -11,7 +11,8 @@ import numpy as np
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, TAXES, Check, inapplicable, measured, shown
 from vicinal.mechanisms.game.outcome import scale_of
-from vicinal.mechanisms.goods._scales import NEGLIGIBLE, Scales, foresee, may_search
+from vicinal.mechanisms.goods._quadratic import QuadraticProblem
+from vicinal.mechanisms.goods._scales import NEGLIGIBLE, Scales, foresee, may_search, search_reason
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
 from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
 from vicinal.node.utilities import BoundedUtility, build
@@ -197,7 +198,7 @@ def undetermined(game: Game) -> str | None:
 
 
 def _bounded(own: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, BoundedUtility]]:
-    built = ((i, build(utility)) for i, utility in own.items())
+    built = ((i, build(utility)) for i, utility in own.items() if "floor" in utility or "ceiling" in utility)
     return [(i, utility) for i, utility in built if isinstance(utility, BoundedUtility)]
 
 
@@ -258,22 +259,23 @@ class _GoodsComparison:
 def _hold(
     game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]
 ) -> _GoodsComparison:
-    environment = environment_of(rules, {i: game.private[i] for i in part.agents})
+    own = {i: game.private[i] for i in part.agents}
+    environment: QuadraticProblem | GoodsProblem | None = QuadraticProblem.build(rules, own)
+    if environment is None or search_reason(rules, own.values()):
+        environment = environment_of(rules, own)
     optimum = environment.optimum()
     allocation = {i: np.asarray(results[i]["allocation"]) for i in part.reported}
-    largest = max(float(np.abs(x).max()) for x in optimum.allocation.values())
-    highest = max(float(np.abs(p).max()) for p in optimum.prices.values())
-    off = max(float(np.abs(allocation[i] - optimum.allocation[i]).max()) for i in part.reported)
-    price_off = max(
-        float(np.abs(np.asarray(results[i]["price"]) - optimum.prices[i]).max()) for i in part.reported
-    )
+    largest = float(np.abs(list(optimum.allocation.values())).max())
+    highest = float(np.abs(list(optimum.prices.values())).max())
+    off = _distance(allocation, optimum.allocation)
+    price_off = _distance({i: results[i]["price"] for i in part.reported}, optimum.prices)
     optimal_welfare, violation = optimum.welfare, 0.0
     if isinstance(environment, SearchedGoods) and not part.unheard:
         violation = environment.violation(results)
     if part.unheard:  # compare welfare only over the agents that reported a result
         environment = environment_of(rules, {i: game.private[i] for i in part.reported})
         optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.reported})
-    scales = foresee(rules, [game.private[i] for i in part.agents])
+    scales = foresee(rules, own.values())
     reference, tolerance = _accuracy(scales.complete(rules), part.size, largest)
     return _GoodsComparison(
         allocation={i: optimum.allocation[i].tolist() for i in part.reported},
@@ -288,6 +290,11 @@ def _hold(
         scales=scales,
         violation=violation,
     )
+
+
+def _distance(found: Mapping[str, Any], wanted: Mapping[str, Any]) -> float:
+    """Return the largest absolute difference between an agent's vector in ``found`` and in ``wanted``."""
+    return float(np.abs(np.subtract(list(found.values()), [wanted[i] for i in found])).max())
 
 
 def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:

@@ -264,7 +264,7 @@ def _linear(matrix: Matrix, wanted: Vector) -> Vector:
     return np.asarray(z + np.linalg.solve(matrix, wanted - matrix @ z))
 
 
-def _exact_sum(rows: Sequence[Vector]) -> Vector:
+def _exact_sum(rows: Sequence[Vector] | Matrix) -> Vector:
     """Add arrays of one shape. Each entry is correctly rounded, so their order does not matter."""
     stacked = np.asarray(rows)
     sums = [math.fsum(column) for column in stacked.reshape(len(rows), -1).T.tolist()]

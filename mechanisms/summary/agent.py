@@ -103,23 +103,34 @@ class SummarySetup:
         """Build the agent's final result from its outcome of play, the tree's size and the agreed
         parameters.
         """
-        return AllocationResult(
-            allocation=tuple(played.outcome.allocation.tolist()),
-            price=tuple(played.outcome.price.tolist()),
-            tax=played.outcome.tax,
-            agents=self.tree.agents,
-            diameter=self.tree.diameter,
-            parameters=parameters_of(agreed),
-            bound=agreed.bound(self.tree.diameter),
-            norm=NORM,
-            guaranteed=agreed.guaranteed,
-            play_rounds=played.rounds,
-            residual=played.residual,
-            satisfied=played.satisfied,
-            stopped=stopped,
-            message=rows_of(played.message),
-            stalled=played.stalled,
-        )
+        return _result(played, _shared_fields(agreed, self.tree.agents, self.tree.diameter), stopped)
+
+
+def _shared_fields(agreed: SummaryParameters, agents: int, diameter: int) -> dict[str, Any]:
+    """Return the fields of ``AllocationResult`` that are the same at every agent."""
+    return {
+        "agents": agents,
+        "diameter": diameter,
+        "parameters": parameters_of(agreed),
+        "bound": agreed.bound(diameter),
+        "norm": NORM,
+        "guaranteed": agreed.guaranteed,
+    }
+
+
+def _result(played: PlayResult, shared: Mapping[str, Any], stopped: int | None = None) -> AllocationResult:
+    return AllocationResult(
+        allocation=tuple(played.outcome.allocation.tolist()),
+        price=tuple(played.outcome.price.tolist()),
+        tax=played.outcome.tax,
+        play_rounds=played.rounds,
+        residual=played.residual,
+        satisfied=played.satisfied,
+        stopped=stopped,
+        message=rows_of(played.message),
+        stalled=played.stalled,
+        **shared,
+    )
 
 
 def scalable(
@@ -320,11 +331,15 @@ def game_of(
 
 def facts_of(agreed: SummaryParameters, tree: ConvergecastResult, rest: ConvergenceTest) -> dict[str, float]:
     """Return the values recorded once when play begins. They are the same at every agent."""
+    return _facts(agreed, tree.agents, tree.diameter, rest)
+
+
+def _facts(agreed: SummaryParameters, agents: int, diameter: int, rest: ConvergenceTest) -> dict[str, float]:
     return {
-        "N": float(tree.agents),
-        "diameter": float(tree.diameter),
+        "N": float(agents),
+        "diameter": float(diameter),
         **parameters_of(agreed),
-        "contraction_bound": agreed.bound(tree.diameter),
+        "contraction_bound": agreed.bound(diameter),
         "threshold": rest.threshold,
     }
 

@@ -2,21 +2,20 @@
 in one array.
 
 Messages and results are bit-identical to those of ``scalable``, so sums must be taken in the same order. The
-tree is still built by one protocol per agent.
+tree is built by one protocol per agent, unless ``_whole_network`` applies.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import numpy as np
-
 from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods.agent import utility_of
+from vicinal.mechanisms.summary._whole_network import start_whole_network
 from vicinal.mechanisms.summary.agent import agree, contract_of, facts_of, prepare, rest_of
-from vicinal.mechanisms.summary.rows import Rows
+from vicinal.mechanisms.summary.rows import Rows, _Summaries
 from vicinal.mechanisms.summary.weights import stacked
 from vicinal.node.consensus.counter_arrays import TreeCounters
 from vicinal.node.protocol.block import one_by_one
@@ -25,10 +24,8 @@ from vicinal.node.utilities.many import UtilityBatch
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.summary.contracts import SummaryContract, SummaryView
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
-    from vicinal.node.protocol.numbers import Matrix, Vector
 
 
 def fits(part: AgentConfig) -> bool:
@@ -54,6 +51,8 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         Diverged, ValueError, NoGuarantee: see ``scalable``.
     """
     members = tuple(sorted(parts))
+    if (whole := start_whole_network({i: parts[i] for i in members})) is not None:
+        return (yield from whole)
     rules = parts[members[0]].contract
     utilities = {i: utility_of(parts[i]) for i in members}
     ground = yield from one_by_one(
@@ -89,33 +88,3 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     crowd = _Summaries(rows, contracts)
     played = yield from play_together(setting, crowd, TreeCounters({i: ground[i].tree for i in members}))
     return {i: ground[i].result(agreed[i], mark_stalled(played[i], limit)) for i in members}
-
-
-class _Summaries:
-    """The vectorised allocation and tax rules of a group of agents in the summary mechanism. See
-    ``vicinal.mechanisms.game.block.ContractBatch``.
-    """
-
-    def __init__(self, rows: Rows, rules: SummaryContract) -> None:
-        self._rows, self._rules = rows, rules
-        self.of, self.accepts, self.view = rows.of, rows.accepts, rows.view
-        self.residual, self.size = rows.residual, rows.size
-
-    def opening(self) -> Matrix:
-        """Return the initial messages, which are all zero."""
-        return np.zeros(self._rows.shape)
-
-    def best_response(self, view: SummaryView) -> Matrix:
-        """Return the best response of every agent in the group; see ``SummaryContract.best_response``."""
-        reply = view.targets.copy()
-        reply[self._rows.own] = self._rules.demand(view)
-        return reply
-
-    def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
-        """Return the allocation, price and tax of each agent in the group; see
-        ``SummaryContract.outcome``.
-        """
-        rules, demand = self._rules, said[self._rows.own]
-        allocation, price = rules.allocation(demand, view), rules.price(view)
-        squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)
-        return allocation, price, (price * (allocation - rules.share)).sum(axis=-1) + squares

@@ -156,6 +156,10 @@ def foreseen_terms(game: Game) -> SummaryParameters:
     """
     from vicinal.mechanisms.summary import weights
     from vicinal.node.utilities import build
+    from vicinal.node.utilities.many import _join_quadratics
 
+    if (joined := _join_quadratics(game.private.values())) is not None:
+        low, high = weights._joined_bounds(joined, len(game.private), game.rules)
+        return weights._shared_terms(low, high, True, game.rules, "features" in game.rules, diameter=2)
     everybody = [weights.contribution_of(build(own), game.rules) for own in game.private.values()]
     return weights.foreseen(everybody, game.rules, "features" in game.rules)

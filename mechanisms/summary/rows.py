@@ -13,8 +13,10 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
+    from vicinal.mechanisms.summary.contracts import SummaryContract
     from vicinal.mechanisms.summary.place import TreePosition
     from vicinal.mechanisms.summary.weights import SummaryParameters
+    from vicinal.node.consensus._tree_block import Tree
     from vicinal.node.protocol import Accepts, AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -34,7 +36,6 @@ class Rows:
         row = 0
         for i, place in zip(members, places, strict=True):
             start[i], row = row, row + place.own.rows
-        self.count = row
         # The tree neighbours outside the group, in the order in which their messages are stacked.
         self._outside: list[AgentId] = []
         for place in places:
@@ -55,22 +56,8 @@ class Rows:
             echoes.append(read.echo)
         self._added, self._segments = np.array(added), np.array(segments)
         self._repeated, self._echoes = np.array(repeated), np.array(echoes)
-        self.own = np.array([start[i] for i in members])  # the row of each agent's demand
         degree = np.array([len(place.own.neighbours) for place in places])
-        self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
         carried = np.array([len(place.own.carried) for place in places])
-        self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
-        # Each agent sums a range of message rows to get the other agents' total demand. The range starts at
-        # the agent's own demand, which is set to 0 first, so that the sum matches ``np.add.reduce`` bit for
-        # bit.
-        self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
-        # ``squares`` sums an agent's penalties for inaccurate relaying over these ranges, which cover its
-        # message after its own demand. It sets the demand's last entry to 0 and starts the sum there.
-        ends = np.append(self.own[1:], self.count)
-        self._flat = np.stack([self.own + 1, ends], axis=1).ravel()
-        self._order = np.argsort(-degree, kind="stable")
-        self._longer = [int((degree > p).sum()) for p in range(int(degree.max()))]
-
         self._together = not agreed[0].by_good
         weights = np.concatenate(
             [
@@ -78,6 +65,30 @@ class Rows:
                 for one, place in zip(agreed, places, strict=True)
             ]
         )
+        self._lay_out(degree, carried, weights)
+
+    def _lay_out(self, degree: NDArray[np.intp], carried: NDArray[np.intp], weights: Matrix) -> None:
+        """Locate the rows of the members' own messages.
+
+        Args:
+            degree, carried: each member's number of tree neighbours, and of demands that it copies.
+            weights: the norm's weights for each member's demand and subtree sums, in message order.
+        """
+        self._ends = np.cumsum(1 + degree + carried)
+        self.count = int(self._ends[-1])
+        self.own = np.append(0, self._ends[:-1])  # the row of each agent's demand
+        self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
+        self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
+        # Each agent sums a range of message rows to get the other agents' total demand. The range starts at
+        # the agent's own demand, which is set to 0 first, so that the sum matches ``np.add.reduce`` bit for
+        # bit.
+        self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
+        # ``squares`` sums an agent's penalties for inaccurate relaying over these ranges, which cover its
+        # message after its own demand. It sets the demand's last entry to 0 and starts the sum there.
+        self._flat = np.stack([self.own + 1, self._ends], axis=1).ravel()
+        self._order = np.argsort(-degree, kind="stable")
+        self._longer = [int((degree > p).sum()) for p in range(int(degree.max()))]
+
         # The message norm divides each row by a weight, so precompute the reciprocals. Rows that copy a
         # neighbour's demand get 0, because that neighbour includes them in its own residual.
         self._inverse = np.zeros((self.count, weights.shape[1]))
@@ -85,8 +96,7 @@ class Rows:
 
     def of(self, said: Matrix, k: int) -> Matrix:
         """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
-        first = int(self.own[k])
-        return said[first : first + self._places[k].own.rows]
+        return said[self.own[k] : self._ends[k]]
 
     @property
     def shape(self) -> tuple[int, int]:
@@ -161,7 +171,66 @@ class Rows:
         return np.asarray(np.maximum.reduce(np.abs(scaled), axis=1))
 
 
+class _TreeRows(Rows):
+    """The index of the stacked messages of a whole network with separable utilities, built from arrays.
+
+    Args:
+        tree: the spanning tree.
+        own, behind: the norm's weights for each agent's demand, and for the sum behind each tree edge.
+    """
+
+    def __init__(self, tree: Tree, own: Matrix, behind: Matrix) -> None:
+        self._outside, self._together = [], False
+        degree, neighbour = tree.sizes, tree.neighbour
+        first_edge = np.cumsum(degree) - degree
+        # Each agent copies its children's demands, and the root's first child also copies the root's.
+        copies = tree.downward.copy()
+        copies[first_edge[neighbour[0]]] = True
+        self._lay_out(degree, tree.where(copies).sizes, np.insert(behind, first_edge, own, axis=0))
+        self._repeated = self.own[neighbour[copies]]
+        self._echoes = self._carried[np.argsort(neighbour[copies])]
+        # Over each edge, an agent adds the neighbour's demand and all its sums except that of the way back.
+        terms, back = degree[neighbour], self._behind[np.argsort(neighbour, kind="stable")]
+        self._segments = np.cumsum(terms) - terms
+        self._added = _ranges(self.own[neighbour], terms)
+        self._added += self._added >= np.repeat(back, terms)
+
+    def accepts(self, k: int) -> Accepts:
+        """Return a validator that rejects everything, because there are no agents outside the group."""
+        return lambda body, src: False
+
+
 def _ranges(first: NDArray[np.intp], count: NDArray[np.intp]) -> NDArray[np.intp]:
     """Concatenate ``range(first[k], first[k] + count[k])`` for every k."""
     before = np.cumsum(count) - count
     return np.asarray(np.repeat(first - before, count) + np.arange(int(count.sum())))
+
+
+class _Summaries:
+    """The vectorised allocation and tax rules of a group of agents in the summary mechanism. See
+    ``vicinal.mechanisms.game.block.ContractBatch``.
+    """
+
+    def __init__(self, rows: Rows, rules: SummaryContract) -> None:
+        self._rows, self._rules = rows, rules
+        self.of, self.accepts, self.view = rows.of, rows.accepts, rows.view
+        self.residual, self.size = rows.residual, rows.size
+
+    def opening(self) -> Matrix:
+        """Return the initial messages, which are all zero."""
+        return np.zeros(self._rows.shape)
+
+    def best_response(self, view: SummaryView) -> Matrix:
+        """Return the best response of every agent in the group; see ``SummaryContract.best_response``."""
+        reply = view.targets.copy()
+        reply[self._rows.own] = self._rules.demand(view)
+        return reply
+
+    def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
+        """Return the allocation, price and tax of each agent in the group; see
+        ``SummaryContract.outcome``.
+        """
+        rules, demand = self._rules, said[self._rows.own]
+        allocation, price = rules.allocation(demand, view), rules.price(view)
+        squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)
+        return allocation, price, (price * (allocation - rules.share)).sum(axis=-1) + squares

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.summary.variants import VariantParameters
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
 
@@ -281,18 +281,42 @@ def foreseen(
     Raises:
         ValueError: see ``terms``.
     """
-    middles = list(zip(*(one.middles for one in everybody), strict=True))
+    low, high = np.array([one.low for one in everybody]), np.array([one.high for one in everybody])
+    # The diameter is a placeholder, which affects neither the price scale nor the bound ``limit``.
+    return _shared_terms(low, high, all(one.separable for one in everybody), contract, public, diameter=2)
+
+
+def _joined_bounds(joined: Utility, agents: int, rules: Mapping[str, Any]) -> tuple[Matrix, Matrix]:
+    """Return ``low`` and ``high`` of every agent's ``Contribution``, with one row per agent.
+
+    Args:
+        joined: all agents' utilities, from ``_join_quadratics``.
+        agents: the number of agents.
+        rules: the public rules.
+    Raises:
+        ValueError: see ``contribution_of``.
+    """
+    own = contribution_of(joined, rules)
+    low, high = own.low[: joined.goods].reshape(agents, -1), own.high[: joined.goods].reshape(agents, -1)
+    if joined.goods == agents:
+        return low, high
+    return np.column_stack([low, low.min(axis=1)]), np.column_stack([high, high.max(axis=1)])
+
+
+def _shared_terms(
+    low: Matrix, high: Matrix, separable: bool, contract: Mapping[str, Any], public: bool, diameter: int
+) -> SummaryParameters:
+    """Compute the parameters that all agents share, from curvature bounds with one row per agent."""
+    maxima = np.hstack([high, -low, (high - low) / (high + low)]).max(axis=0)
+    largest = np.sort(0.5 * (low + high), axis=0)[::-1][: most_capped(contract.get("cap", CAP))]
     tree = ConvergecastResult(
-        total=tuple(map(math.fsum, zip(*(one.sums for one in everybody), strict=True))),
-        maxima=tuple(map(max, zip(*(one.maxima for one in everybody), strict=True))),
-        largest=tuple(
-            tuple(sorted(column, reverse=True)[: most_capped(contract.get("cap", CAP))]) for column in middles
-        ),
-        agents=len(everybody),
-        # The remaining fields are placeholders, because the tree's shape affects neither the price scale nor
-        # the contraction bound ``limit``.
+        total=tuple(map(math.fsum, np.hstack([low, high]).T.tolist())),
+        maxima=(float(not separable), *maxima.tolist()),
+        largest=tuple(map(tuple, largest.T.tolist())),
+        agents=len(low),
+        diameter=diameter,
+        # The remaining fields are placeholders, on which the shared parameters do not depend.
         depth=1,
-        diameter=2,
         root="",
         first="",
         rounds=0,
@@ -302,7 +326,7 @@ def foreseen(
         height=0,
         behind={},
     )
-    return terms(tree, everybody[0], contract, public)
+    return terms(tree, Contribution(low[0], high[0], separable), contract, public)
 
 
 def _column(tree: ConvergecastResult, own: Contribution, k: int) -> GoodStatistics:

@@ -46,7 +46,7 @@ def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
     while not all_or_none(complete & (round_ >= 2 * largest + 2), round_):
         round_ += 1
         says = MemberMessages(edges.members, partial(_say, roll, roll.begin(), fresh, largest))
-        outside = yield BlockMessages("survey", says, shared=True)
+        outside = yield BlockMessages("survey", says, shared=True, _measure=dict)
         said, theirs = list(fresh), []
         for j in edges.outside:
             ids, (bits, eccentricity) = outside[j].body

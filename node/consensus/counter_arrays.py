@@ -14,9 +14,10 @@ from vicinal.node.protocol.block import all_or_none
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.node.consensus._tree_block import Tree
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId
-    from vicinal.node.protocol.numbers import Flags, Vector
+    from vicinal.node.protocol.numbers import Flags, Indices, Vector
     from vicinal.node.protocol.segments import Edges
 
 
@@ -34,18 +35,29 @@ class TreeCounters:
         index.update((j, len(trees) + k) for k, j in enumerate(outside))
 
         places = list(trees.values())
-        self._depth = places[0].depth
-        self._root = next((k for k, tree in enumerate(places) if tree.parent is None), None)
-        self._parents = np.array(
-            [index[i if tree.parent is None else tree.parent] for i, tree in trees.items()]
+        self._connect(
+            np.array([index[i if tree.parent is None else tree.parent] for i, tree in trees.items()]),
+            np.array([index[j] for tree in places for j in tree.children], dtype=np.intp),
+            np.array([len(tree.children) for tree in places], dtype=np.intp),
+            places[0].depth,
         )
-        families = [(k, tree.children) for k, tree in enumerate(places) if tree.children]
-        self._with_children = np.array([k for k, _ in families], dtype=np.intp)
-        self._children = np.array([index[j] for _, children in families for j in children], dtype=np.intp)
-        sizes = np.array([len(children) for _, children in families], dtype=np.intp)
-        self._first = np.cumsum(sizes) - sizes
-        self._count = np.zeros(len(trees), dtype=np.int64)
-        self._stop = np.full(len(trees), NEVER, dtype=np.int64)
+
+    @classmethod
+    def _of_tree(cls, tree: Tree) -> TreeCounters:
+        """Create the counters of all agents of a spanning tree."""
+        self = cls.__new__(cls)
+        self._outside = ()
+        self._connect(tree.parent, tree.neighbour[tree.downward], tree.where(tree.downward).sizes, tree.depth)
+        return self
+
+    def _connect(self, parents: Indices, children: Indices, sizes: Indices, depth: int) -> None:
+        """Set up the counters from each member's parent, children (concatenated) and number of children."""
+        self._parents, self._children, self._depth = parents, children, depth
+        self._root = next(iter(np.flatnonzero(parents == np.arange(len(parents)))), None)
+        self._with_children = np.flatnonzero(sizes)
+        self._first = (np.cumsum(sizes) - sizes)[self._with_children]
+        self._count = np.zeros(len(parents), dtype=np.int64)
+        self._stop = np.full(len(parents), NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
         """Return the k-th agent's message: its count of converged rounds, and the round in which all agents

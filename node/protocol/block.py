@@ -42,6 +42,7 @@ class BlockMessages:
     shared: bool = False
     # Optionally, the members' ``Say.record`` as arrays in the order of ``says``, which are recorded faster.
     # The function must stay valid after its round, and give the same names in consecutive rounds.
+    # ``dict`` itself means that no member has a record.
     _measure: _Measure | None = None
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import functools
 from dataclasses import fields, is_dataclass
+from itertools import chain
 from typing import Any
 
 _LEAVES = frozenset((type(None), bool, int, float, str, bytes))
@@ -16,7 +17,10 @@ def plain(value: Any) -> Any:
     if kind in _LEAVES:
         return value
     if kind is tuple:
-        return value if _LEAVES.issuperset(map(type, value)) else tuple(map(plain, value))
+        kinds = set(map(type, value))
+        if kinds <= _LEAVES or (kinds == {tuple} and _LEAVES.issuperset(map(type, chain(*value)))):
+            return value
+        return tuple(map(plain, value))
     if kind is list:
         return value.copy() if _LEAVES.issuperset(map(type, value)) else list(map(plain, value))
     if kind is dict:
@@ -24,7 +28,10 @@ def plain(value: Any) -> Any:
             return value.copy()
         return {name: plain(item) for name, item in value.items()}
     if is_dataclass(value):
-        return {name: plain(getattr(value, name)) for name in _names(value.__class__)}
+        return {
+            name: item if type(item := getattr(value, name)) in _LEAVES else plain(item)
+            for name in _names(value.__class__)
+        }
     return copy.deepcopy(value)
 
 

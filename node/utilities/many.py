@@ -2,18 +2,34 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.node.utilities.quadratic import Quadratic
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities.utility import Utility
+
+
+def _join_quadratics(specs: Collection[Mapping[str, Any]]) -> Quadratic | None:
+    """Join the descriptions of n quadratic utilities of K goods into one utility of n K goods.
+
+    One array operation on the result then serves all agents. Return None unless all utilities are valid,
+    strictly concave separable quadratics without bounds.
+    """
+    keys = {"family", "theta", "sigma"}
+    if not all(spec.keys() == keys and spec["family"] == "quadratic" for spec in specs):
+        return None
+    try:
+        theta, sigma = (np.array([spec[key] for spec in specs], np.float64) for key in ("theta", "sigma"))
+        return Quadratic(theta.ravel(), sigma.ravel()) if theta.ndim == sigma.ndim == 2 else None
+    except ValueError:
+        return None
 
 
 class UtilityBatch:
@@ -34,6 +50,14 @@ class UtilityBatch:
         shape = (len(quadratic), numbered[0][1][1].goods)
         self._theta = np.array([v.theta for _, v in quadratic]).reshape(shape)
         self._sigma = np.array([v.sigma for _, v in quadratic]).reshape(shape)
+
+    @classmethod
+    def _of_joined(cls, joined: Quadratic, agents: int) -> UtilityBatch:
+        """Create a batch from the result of ``_join_quadratics``."""
+        self = cls.__new__(cls)
+        self._others, self._rows = [], np.s_[:]
+        self._theta, self._sigma = joined.theta.reshape(agents, -1), joined.sigma.reshape(agents, -1)
+        return self
 
     def gradient(self, x: Matrix) -> Matrix:
         """Return each agent's marginal utilities at its own allocation, with one row per agent and one column

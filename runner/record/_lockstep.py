@@ -114,6 +114,9 @@ class LockstepRecorder:
         if self._writer is None:
             return
         round_ = max(round_ - 1, 0)
+        if spoken._measure is dict:
+            self._end_arrays(round_)
+            return
         measure = spoken._measure if self._same_period and round_ else None
         if measure is not None and round_ < self._skip_until:
             if len(self._skipped) == _thinning.TAIL and self._thinned_from is None:

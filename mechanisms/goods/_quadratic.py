@@ -1,0 +1,70 @@
+"""The optimum and welfare of separable quadratic utilities, computed for all agents at once.
+
+The results are bit-identical to those of ``vicinal.mechanisms.goods.optimum``, which handles any utilities.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.game.outcome import goods_of
+from vicinal.mechanisms.goods.optimum import Optimum, _exact_sum
+from vicinal.node.utilities.many import _join_quadratics
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+@dataclass(frozen=True, slots=True)
+class QuadraticProblem:
+    """A welfare maximisation problem with separable quadratic utilities.
+
+    Attributes:
+        agents: the agents' ids.
+        theta, sigma: the utilities' coefficients, with shape (agents, goods).
+        capacities: the amounts of the private goods, or None for a public good.
+    """
+
+    agents: tuple[str, ...]
+    theta: Matrix
+    sigma: Matrix
+    capacities: Sequence[float] | None
+
+    @classmethod
+    def build(cls, rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]]) -> QuadraticProblem | None:
+        """Return the problem, or None unless all utilities are separable quadratics without bounds."""
+        joined, shape = _join_quadratics(own.values()), (len(own), goods_of(rules))
+        if joined is None or joined.goods != math.prod(shape):
+            return None
+        return cls(
+            tuple(own), joined.theta.reshape(shape), joined.sigma.reshape(shape), rules.get("capacities")
+        )
+
+    def optimum(self) -> Optimum:
+        """Return the allocation that maximises the sum of all utilities."""
+        theta, sigma = self.theta, self.sigma
+        if self.capacities is None:
+            multiplier, level = np.empty(0), -0.5 * _exact_sum(sigma) / _exact_sum(theta)
+            allocation = dict.fromkeys(self.agents, level)
+            prices = dict(zip(self.agents, 2.0 * theta * level + sigma, strict=True))
+        else:
+            weights = -0.5 / theta
+            multiplier = (_exact_sum(weights * sigma) - self.capacities) / _exact_sum(weights)
+            allocation = dict(zip(self.agents, (multiplier - sigma) / (2.0 * theta), strict=True))
+            prices = dict.fromkeys(self.agents, multiplier)
+        return Optimum(allocation, prices, self.welfare(allocation), multiplier)
+
+    def evaluate(self, allocation: Mapping[str, Sequence[float] | Vector]) -> list[float]:
+        """Return each agent's utility for its allocation, in the order of ``agents``."""
+        x = np.array([allocation[i] for i in self.agents], np.float64)
+        return list(map(math.fsum, ((self.theta * x + self.sigma) * x).tolist()))
+
+    def welfare(self, allocation: Mapping[str, Vector]) -> float:
+        """Return the correctly rounded sum of all agents' utilities."""
+        return math.fsum(self.evaluate(allocation))
