@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
-    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.protocol.numbers import Vector
 
 
 def fits(part: AgentConfig) -> bool:
@@ -73,15 +73,13 @@ class _Vote:
         """Yield the messages of every step, and return each voter's result."""
         schedule, voters, unit, depth = self._schedule, self._voters, self._terms.unit, self._schedule.depth
         facts = _facts(self._trees[0], unit * self._beta)
-        names = (*(f"chance.{k}" for k in range(len(voters.rows))), "bid", "charge")
+        count = len(self._index)
         for step in range(schedule.steps):
-            measured = None if step else (tuple(facts), np.tile([*facts.values()], (len(self._index), 1)))
+            measured = None if step else {name: np.full(count, x) for name, x in facts.items()}
             if (t := schedule.at(step, 2 * depth)) is not None:
                 self._mark = following(self._mark, t, voters.totals[t])
-                values = np.empty((len(self._index), len(names)))
-                values[:, :-2] = voters.settle(t)
-                values[:, -2], values[:, -1] = unit * voters.bids[t] / UNIT, unit * voters.charges[t]
-                measured = names, values
+                measured = {f"chance.{k}": np.full(count, x) for k, x in enumerate(voters.settle(t))}
+                measured |= {"bid": unit * voters.bids[t] / UNIT, "charge": unit * voters.charges[t]}
             if schedule.at(step, 0) is not None:
                 voters.bid()
             senders: list[AgentId] = []
@@ -89,10 +87,10 @@ class _Vote:
                 if schedule.at(step, depth - hops) is not None:
                     senders += self._levels[hops]
             says = MemberMessages(self._index, partial(self._message, step, measured))
-            yield BlockMessages("apex", says, senders)
+            yield BlockMessages("apex", says, senders, _measure=measured.copy if measured and step else None)
         return self._results()
 
-    def _message(self, step: int, measured: tuple[tuple[str, ...], Matrix] | None, k: int) -> Say:
+    def _message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:
         tree, voters, to = self._trees[k], self._voters, {}
         up, down = (self._schedule.at(step, tree.depth + hops) for hops in (-tree.hops, tree.hops))
         if up is not None and tree.parent is not None:
@@ -100,7 +98,7 @@ class _Vote:
             for member in subtree:
                 subtree.extend(self._index[j] for j in self._trees[member].children)
             to[tree.parent] = tuple((voters.rows[:, subtree] @ voters.bids[up, subtree]).tolist())
-        record = None if measured is None else dict(zip(measured[0], measured[1][k].tolist(), strict=True))
+        record = None if measured is None else {name: column.item(k) for name, column in measured.items()}
         return Say(
             (None if down is None else voters.totals[down], self._mark, None), to, "apex", record=record
         )

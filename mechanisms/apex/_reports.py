@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._comparison import relative_difference
+from vicinal.interface._comparison import relative, relative_difference
 from vicinal.mechanisms.apex.units import UNIT, chance
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import lockstep
@@ -26,7 +26,7 @@ def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
     for agent, result in results.items():
         bids = result["bids"]
         complete = isinstance(bids, list | tuple) and len(bids) == terms.rounds
-        if not complete or not all(type(bid) is int and 0 <= bid <= most for bid in bids):
+        if not complete or set(map(type, bids)) != {int} or min(bids) < 0 or max(bids) > most:
             return f"agent {agent}, bids: expected {terms.rounds} integers from 0 to {most:.0f}"
     return None
 
@@ -68,7 +68,11 @@ def differences(
             if result[field] != expected:
                 yield 1.0, _describe(agent, field, result[field], expected)
         for field, (value, scale) in close.items():
-            if error := relative_difference(result[field], value, scale):
+            if type(result[field]) is float and type(value) is float:  # much faster than comparing arrays
+                error = relative(result[field] - value, value, scale)
+            else:
+                error = relative_difference(result[field], value, scale)
+            if error:
                 yield error, _describe(agent, field, result[field], value)
 
 

@@ -104,7 +104,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
     Returns:
         allocation, drawn: each agent's lottery, and the outcome sampled from it.
         utilities, spent, regrets, bounds: each agent's reported values. Its favourite has utility 1.
-        regret, bound: the maxima of ``regrets`` and ``bounds``.
+        regret, bound: the maxima of ``regrets`` and ``bounds``. ``certificate`` equals ``bound``.
         utility, least_utility: the mean and the minimum of ``utilities``.
         welfare, optimal_welfare: the actual and the largest possible sum of utilities.
         overspent: the largest overspending, as a fraction of the budget.
@@ -137,7 +137,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
         "regrets": {i: r["regret"] for i, r in results.items()},
         "bounds": {i: r["bound"] for i, r in results.items()},
         "regret": max(r["regret"] for r in results.values()),
-        "bound": max(r["bound"] for r in results.values()),
+        **dict.fromkeys(("bound", "certificate"), max(r["bound"] for r in results.values())),
         "utility": math.fsum(utilities.values()) / len(utilities),
         "least_utility": min(utilities.values()),
         "welfare": math.fsum(utilities.values()),

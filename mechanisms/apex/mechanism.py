@@ -59,6 +59,7 @@ class ApexMechanism(Mechanism):
         "bounds",
         "regret",
         "bound",
+        "certificate",
         "utility",
         "least_utility",
     }
@@ -73,7 +74,8 @@ class ApexMechanism(Mechanism):
     }
     measures: ClassVar[Mapping[str, str]] = {
         "regret": "largest gain per round from other bids on the true preferences",
-        "bound": "largest certificate: the gain from any deviation, with the other bids fixed",
+        "bound": "the same as certificate",
+        "certificate": "largest certificate: the gain from any deviation, with the other bids fixed",
         "least_utility": "utility of the worst-off agent, where its favourite is 1",
     }
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.apex._certificates import _Menus
 from vicinal.mechanisms.apex._scaling import token_unit
 from vicinal.mechanisms.apex.ballot import VotingMenu
 from vicinal.mechanisms.apex.market import WEIGHT, settle
@@ -45,6 +46,7 @@ def of_votes(
         return None
     terms, beta = terms_of(game.rules, part.size if part is not None else len(game.private))
     found: NDArray[Any] = np.full((rounds.size, len(agents)), np.nan)
+    weights = _weights(record, rounds)
     for k, agent in enumerate(agents):
         known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
         true = np.array(normalised(game.private[agent]["scores"])) / UNIT
@@ -53,11 +55,11 @@ def of_votes(
         lottery, bid = chances[known, k], bids[known, k] / terms.unit
         totals = beta * np.log(np.maximum(lottery, SMALLEST)) * float(UNIT) ** 2
         menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
-        past = np.arange(1, known.sum() + 1)
-        price = 1.0 / menu.affordable(true, terms.budget * known.sum())
+        search = _Menus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)
+        price = 1.0 / search.spend(terms.budget * known.sum(), bid[-1:])[0].item()
         best, costs = menu.reporting(true, 1.0 / price)
-        worth = np.cumsum(best @ true - price * costs - lottery @ true)
-        found[known, k] = worth / past + price * terms.budget
+        gains = best @ true - price * costs - lottery @ true
+        found[known, k] = _running_mean(gains, weights[known]) + price * terms.budget
     return rounds, found, agents
 
 
@@ -85,19 +87,35 @@ def of_places(
     units = np.round(bids[at] * UNIT).astype(np.int64).tolist()
     settled = [settle(market, tuple(said)) for said in units] if smooth is None else []
     found: NDArray[Any] = np.full((at.size, len(agents)), np.nan)
-    past = np.arange(1, at.size + 1)
+    weights = _weights(record, rounds)[at]
     for k, agent in enumerate(agents):
         true = market.utilities(agent) / UNIT
         if smooth is not None:
             menu = RegularisedMenu(market, agent, units, *smooth)
             bid = menu.affordable(true, max(income * at.size, float(charges[at, k].sum())))
             lottery, costs = menu.reporting(true, bid)
-            worth = np.cumsum(lottery @ true - costs / bid - utilities[at, k])
-            found[:, k] = worth / past + income / bid
+            gains = lottery @ true - costs / bid - utilities[at, k]
+            found[:, k] = _running_mean(gains, weights) + income / bid
             continue
         prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT
         budget = max(income * at.size, float(charges[at, k].sum()))
         price = AssignmentMenu(prices).affordable(true, budget)
-        worth = np.cumsum((true - price * prices).max(axis=1) - utilities[at, k])
-        found[:, k] = worth / past + price * budget / at.size
+        gains = (true - price * prices).max(axis=1) - utilities[at, k]
+        found[:, k] = _running_mean(gains, weights) + price * budget / at.size
     return rounds[at], found, agents
+
+
+def _weights(record: Record, rounds: NDArray[np.int64]) -> NDArray[Any]:
+    """Estimate how many bidding rounds each recorded round represents: 1 unless the record was thinned."""
+    weights = np.ones(rounds.size)
+    complete = 0 if record.thinned_from is None else int(np.searchsorted(rounds, record.thinned_from))
+    if complete > 2:
+        # Bidding rounds are several message rounds apart. Measure that spacing after the slower warm-up.
+        weights[complete:] = (
+            np.diff(rounds[complete - 1 :]) / np.diff(rounds[complete // 2 : complete]).mean()
+        )
+    return weights
+
+
+def _running_mean(values: NDArray[Any], weights: NDArray[Any]) -> NDArray[Any]:
+    return np.asarray(np.cumsum(weights * values) / np.cumsum(weights))

@@ -8,6 +8,7 @@ import networkx as nx
 import numpy as np
 import pytest
 
+import vicinal
 from tests.mechanisms.test_apex_voting import SCORES, parts_of
 from vicinal.broker import codec
 from vicinal.mechanisms.apex._block import block
@@ -103,3 +104,10 @@ def test_a_voter_keeps_few_bytes_per_alternative_and_round():
     finally:
         tracemalloc.stop()
     assert used[100] - used[20] < 12 * (2 * 200 * 40)  # 80 steps are 40 bidding rounds
+
+
+def test_a_sweep_reports_the_largest_certificate(tmp_path):
+    options = {"overrides": {"topology.agents": 3, "mechanism.rounds": 5}, "lockstep": True}
+    table = vicinal.sweep("apex-voting-31", seeds=[1], out=tmp_path / "sweep", **options)
+    result = vicinal.run("apex-voting-31", out=tmp_path / "run", plot=False, **options)
+    assert table["certificate"].tolist() == [max(result.bounds.values())]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
 import numpy as np
 
@@ -78,6 +78,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         _layout=f"{__name__}:_lay_out_columns",
     )
     deviations = FixedBidMisreports()
+    measures: ClassVar[dict[str, str]] = {"certificate": "largest gain per round from any deviation"}
     says = "committed or revealed bids, with a hash of the outcomes so far"
 
     def entry_names(self) -> Sequence[str]:
@@ -178,10 +179,11 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         return attainable, bound
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """Return the limits that ``checks`` applies: the token budget and the largest gain from deviating."""
+        """Return the largest certificate, and the limits on spending and gains that ``checks`` applies."""
         rules = run.game.rules
         limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))
         return {
+            "certificate": max(result["bound"] for result in run.results.values()),
             "token_budget": rules["rounds"],
             "max_gain": limit,
             "exact_charges": rules["charges"] == "exact",
