@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
-from vicinal.node.protocol.shapes import IDS, integer, row
+from vicinal.node.protocol.shapes import integer, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -18,7 +18,15 @@ if TYPE_CHECKING:
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
 # invented ids. A real network of this size would need as many processes, or tens of gigabytes in one.
 MOST_AGENTS = 1 << 20
-_NEWS = row(IDS, integer(0, 2**64))  # newly seen ids, and the largest known eccentricity
+_ID_LENGTHS = frozenset(range(1, 65))
+
+
+def _are_ids(ids: object) -> bool:
+    """Validate like ``shapes.IDS``, but without a Python call for each id."""
+    return type(ids) is tuple and set(map(type, ids)) <= {str} and _ID_LENGTHS.issuperset(map(len, ids))
+
+
+_NEWS = row(_are_ids, integer(0, 2**64))  # newly seen ids, and the largest known eccentricity
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
@@ -49,11 +57,11 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
         found: dict[AgentId, AgentId] = {}
         # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
         for j, (ids, theirs) in heard.said.items():
+            if not echo and me in ids:
+                hop[me], echo = j, round_ - 1
             for r in ids:
-                if r == me and not echo:
-                    hop[me], echo = j, round_ - 1
-                elif r not in distance:
-                    found.setdefault(r, j)
+                if r not in distance and r not in found:
+                    found[r] = j
             largest = max(largest, theirs)
         if len(distance) + len(found) > MOST_AGENTS:
             most = max(heard.said, key=lambda j: len(heard.said[j][0]))
@@ -61,8 +69,8 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
                 f"neighbour {most} reports {len(heard.said[most][0])} more agents in round {round_}: that "
                 f"would be more than {MOST_AGENTS} in all"
             )
-        for r, j in found.items():
-            distance[r], hop[r] = round_, j
+        distance.update(dict.fromkeys(found, round_))
+        hop.update(found)
         if not found and not complete:
             complete, largest = True, max(largest, round_ - 1)
         fresh = tuple(found)

@@ -7,6 +7,7 @@ agents see subtree sums instead of individual quotes. The number of rounds is tw
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -98,7 +99,14 @@ def sums_on_trees(
         name: sums[name] for name, branch in branches.items() if not branch.parent and not branch.children
     }
     accepts = _accepts(branches, width)
-    for round_ in range(1, 2 * height + 1):
+    # A simulator must not skip these rounds: those in which this agent may send, the second (the caller may
+    # attach measurements to the first), and the one after the last.
+    events = sorted(
+        {2, 2 * height + 1, *(height + 1 + s * b.hops for b in branches.values() for s in (-1, 1))}
+    )
+    round_ = 0
+    while round_ < 2 * height:
+        round_ += 1
         to: dict[AgentId, tuple[tuple[str, Partials], ...]] = {}
         for name, branch in branches.items():
             if round_ == height - branch.hops + 1 and branch.parent:
@@ -106,7 +114,9 @@ def sums_on_trees(
             elif round_ == height + branch.hops + 1:
                 for j in branch.children:
                     to[j] = (*to.get(j, ()), (name, whole[name]))
-        heard = yield Say(to=to, kind=kind, accepts=nothing, accepts_told=accepts)
+        idle = 0 if to else events[bisect_right(events, round_)] - round_ - 1
+        heard = yield Say(to=to, kind=kind, accepts=nothing, accepts_told=accepts, steady=idle)
+        round_ += heard.skipped
         for j, told in heard.direct.items():
             for name, partials in told:
                 if j == branches[name].parent:

@@ -25,6 +25,9 @@ if TYPE_CHECKING:
 # The status code for a missing agent: one that uses a link, or forwards its messages, is not in the network.
 # Agents adopt the largest code reported, so this overrides code 1 ("a message has not arrived yet").
 ABSENT = 2.0
+# By default, agents send sums instead of all quotes if some link has more members than this. Flooding takes
+# no more rounds, but its work grows with the square of the number of members.
+_MOST_FLOODED = 32
 
 
 class Unreachable(Exception):
@@ -91,6 +94,9 @@ def measure(
     Agents repeat a flood, doubling its length, until all tables are complete. The floods also compare the
     members' settings of each link, and find the path to its first member, which is the root for convergecast.
 
+    ``way`` is "flood", "convergecast" or "auto". The last selects convergecast if some link has many members,
+    unless one round of flooding completes all tables.
+
     Raises:
         Unreachable: at every agent in the same round, if a link lacks relays.
         Absent: at every agent in the same round, if a member or relay of any link is missing.
@@ -101,7 +107,7 @@ def measure(
     absent = any(
         not there.issuperset((*own.channels[name].members, *own.channels[name].relays)) for name in own.prints
     )
-    tables = _tables(own) if way == "convergecast" else tuple(own.channels)
+    crowded = any(len(c.members) > _MOST_FLOODED and n not in _tables(own) for n, c in own.channels.items())
     quotes = {name: (own.prints[name],) for name in own.prints}
     widths = dict.fromkeys(own.channels, 1)
     while True:
@@ -115,11 +121,15 @@ def measure(
                         f"agents {part.agent} and {j} have different settings for link {name}; expected "
                         "the same settings at all its members"
                     )
+        tables = _tables(own) if way == "convergecast" else tuple(own.channels)
         towards = {name: place for name, place in flooded.towards.items() if name not in tables}
         hops = max((away for away, _ in towards.values()), default=0)
         deepest = max((flooded.rounds.get(name, 0) for name in tables), default=0)
         lacking = ABSENT if absent else float(bool(flooded.missing))
-        missing, reach, height = yield from maximum((lacking, float(deepest), float(hops)), diameter)
+        values = (lacking, float(deepest), float(hops), *([float(crowded)] if way == "auto" else []))
+        missing, reach, height, *crowds = yield from maximum(values, diameter)
+        if way == "auto":
+            way = "convergecast" if missing and any(crowds) else "flood"
         if missing >= ABSENT:
             raise Absent("a member or relay of a link is missing")
         if not missing:

@@ -41,7 +41,7 @@ def wired(
         part: the agent's configuration; ``part.absent`` lists the neighbours that have left.
         own: its local problem with all agents present.
         routes: the result of discovery among the agents that are present.
-        way: "flood" or "convergecast".
+        way: "flood", "convergecast" or "auto"; see ``measure``.
     Returns:
         The possibly reduced local problem, and the exchange plan.
     Raises:

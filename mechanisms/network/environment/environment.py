@@ -55,7 +55,7 @@ class SharedLinks(Environment):
         stopping = spec.stopping.model_dump(mode="json", exclude_none=True)
         mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
         if spec.defaults == 1:
-            mechanism = scenario._ABSOLUTE | mechanism
+            mechanism = scenario._ABSOLUTE | {"exchange": "flood"} | mechanism
         return {
             "mechanism": mechanism,
             "environment": scenario.resolved_environment(dict(own)),

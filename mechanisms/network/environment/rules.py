@@ -229,11 +229,12 @@ def rules(spec: Scenario) -> dict[str, Any]:
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     settings = _settings(spec)
     start = settings.pop("start")
+    summable = mechanism.name != "multicast" and mechanism.prices not in STEPWISE
     return {
         "mechanism": mechanism.name,
         "balance": mechanism.balance or BALANCES[mechanism.name][0],
         **settings,
-        "exchange": mechanism.exchange,
+        "exchange": mechanism.exchange or ("auto" if summable and spec.defaults > 1 else "flood"),
         "dynamics": {
             "rule": mechanism.prices,
             "kappa": mechanism.kappa,

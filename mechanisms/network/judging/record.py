@@ -62,6 +62,10 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     regrets: dict[int, float] = {}
     if not chosen.unheard:
         regrets = _regrets(sides[0], record, [int(rounds[k]) for k in complete], chosen.epoch)
+    if record.thinned_from is not None:  # rows are no longer consecutive steps
+        at, steps, _ = record.series("step", chosen.epoch)
+        step = np.nanmax(steps[np.searchsorted(at, rounds[complete])], axis=1).astype(int).tolist()
+        errors, regrets = ({step[k]: value for k, value in each.items()} for each in (errors, regrets))
     return {"overshoot": overshoot, "errors": errors, "regrets": regrets}
 
 
@@ -79,8 +83,10 @@ def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epoch
     """
     most = 0.0
     for epoch in epochs:
-        for what in ("allocation", "in_use"):
-            _, values, agents = record.series(what, epoch)
+        series = (
+            piece.series(what, epoch) for piece in record._scan(epoch) for what in ("allocation", "in_use")
+        )
+        for _, values, agents in series:
             for row in values:
                 amounts = {
                     i: float(v)

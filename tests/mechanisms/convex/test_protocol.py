@@ -1,6 +1,5 @@
 """Test the messages of convex agents, and numerical pitfalls of their price searches."""
 
-
 import numpy as np
 import pytest
 from threadpoolctl import threadpool_limits

@@ -1,0 +1,92 @@
+"""Test the shortcuts that keep crowded links cheap, and the safeguard against oscillating prices."""
+
+import networkx as nx
+import numpy as np
+import pytest
+
+import vicinal
+from vicinal.interface.registry import protocol_of
+from vicinal.mechanisms.network.contracts.link_sums import _SummedTable, _with_quote, of_table
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.prices.row_price import Dynamics, RowPrice
+from vicinal.node.protocol import lockstep
+from vicinal.topologies.scenario import load_scenario
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_stored_totals_equal_a_fresh_sum_after_quotes_are_replaced(seed):
+    rng = np.random.default_rng(seed)
+
+    def quote():
+        size = rng.choice([3, 5])
+        return tuple((10.0 ** rng.uniform(-30, 30, size) * rng.integers(0, 2, size)).tolist())
+
+    link = LinkConstraint("l", 3.0, {i: rng.uniform(0.1, 9.0) for i in "abcd"}, corners=bool(seed % 2))
+    plain = {i: quote() for i in link.members}
+    summed = _SummedTable.of(link, plain)
+    for agent in "abacd":
+        plain = {**plain, agent: quote()}
+        summed = _with_quote(summed, agent, plain[agent])
+        assert dict(summed) == plain
+        assert [of_table(link, i, summed) for i in plain] == [of_table(link, i, plain) for i in plain]
+
+
+def without_skipping(protocol):
+    heard = None
+    while True:
+        try:
+            say = protocol.send(heard)
+        except StopIteration as stop:
+            return stop.value
+        say.steady = 0
+        heard = yield say
+
+
+@pytest.mark.parametrize(
+    ("flows", "overrides", "sums"),
+    [
+        (33, {}, True),
+        (32, {}, False),
+        (33, {"mechanism.exchange": "flood"}, False),
+        (33, {"defaults": 1}, False),
+    ],
+)
+def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums):
+    graph = nx.full_rary_tree(6, flows)
+    result = vicinal.run(
+        graph,
+        utilities={i: {"family": "log", "w": 1.0 + i / flows} for i in graph},
+        capacities=[float(flows)],
+        mechanism="unicast",
+        overrides={"record.every": 0, **overrides},
+        lockstep=True,
+        plot=False,
+        out=tmp_path / "run",
+    )
+    assert result.passed
+    parts, kinds = load_scenario(tmp_path / "run" / "resolved.json").parts("test"), set()
+    stepped = lockstep.run(
+        {i: without_skipping(protocol_of(part)) for i, part in parts.items()},
+        {i: part.hears for i, part in parts.items()},
+        lambda _, says: kinds.update(say.kind for say in says.values()),
+    )
+    assert ("plant" in kinds) == sums
+    assert stepped.rounds == result.rounds
+    assert sorted(r.allocation for r in stepped.results.values()) == sorted(
+        x for (x,) in result.allocation.values()
+    )
+
+
+def test_a_price_converges_although_demand_is_steeper_than_reported():
+    price = RowPrice(Dynamics(start=0.0, corners=True), 4.0)
+    for _ in range(400):  # the step must be halved twice, and the price reverses in every second move
+        price.update(max(0.0, 10.0 - 3.0 * price.announce()), 1.0, 1.0)
+    assert price.price == pytest.approx(2.0, rel=1e-9)
+
+
+def test_a_constant_excess_does_not_shorten_the_step():
+    price = RowPrice(Dynamics(start=0.0, corners=True), 4.0)
+    for _ in range(200):
+        announced = price.announce()
+        price.update(5.0, 1.0, 1.0)
+        assert price.price == announced + 1.0
