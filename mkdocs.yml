@@ -158,6 +158,10 @@ nav:
       - Inject faults: faults.md
       - Simulate faults in bulk: simulation.md
       - Work in a notebook: notebooks.md
+  - Standing networks:
+      - Run a standing network: standing.md
+      - Guarantees of standing networks: standing-guarantees.md
+      - Connect Home Assistant: home-assistant.md
   - Analyse:
       - Check a recorded run: check.md
       - Measure gains from deviating: deviate.md
@@ -170,7 +174,6 @@ nav:
       - architecture.md
       - Limits: limits.md
       - Privacy and isolation: privacy.md
-      - Guarantees of standing networks: standing-guarantees.md
       - Queues and floods: backpressure.md
       - Time and memory: project/benchmarks.md
       - Rounds and gains: project/rounds.md

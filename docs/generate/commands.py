@@ -41,8 +41,9 @@ def page() -> str:
 
 
 def parsers(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.ArgumentParser]]:
-    """Yield the main parser under an empty name, then each command's name and parser."""
+    """Yield the main parser under an empty name, then the name and parser of each (sub)command."""
     yield "", parser
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            yield from action.choices.items()
+            for name, command in action.choices.items():
+                yield from ((f"{name} {inner}".strip(), each) for inner, each in parsers(command))

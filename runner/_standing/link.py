@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import secrets
 from typing import TYPE_CHECKING
 
-from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable
-from vicinal.node.process.connection import PATIENCE, Connection
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
+from vicinal.node.process.connection import PATIENCE, Connection, Gate
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -17,6 +18,15 @@ if TYPE_CHECKING:
 
 # Seconds before a refused login or subscription is tried again.
 _RETRY = 2.0
+# A broker that has sent nothing for this many seconds is probed, and has as long again to answer.
+_SILENCE = 5.0
+
+
+class _FixedGate(Gate):
+    """Keeps connection attempts short. In a long one, TCP would notice late that the network is back."""
+
+    def took(self, seconds: float) -> None:
+        """Leave the timeout unchanged."""
 
 
 class BrokerLink(Connection):
@@ -25,7 +35,8 @@ class BrokerLink(Connection):
     Args:
         client: the name of the MQTT client library.
         address: the broker and the credentials.
-        topics: returns the topics that are currently needed.
+        topics: returns the topics that are currently needed. The last one is subscribed to again to probe a
+            silent broker, so receiving its retained message again must be harmless.
         on_message: called with (topic, payload).
         on_ready: called after each connection, once the broker has answered the subscriptions.
         on_problem: called with a description of a failure, or with None once it is over.
@@ -43,7 +54,8 @@ class BrokerLink(Connection):
         on_problem: Callable[[str | None], None],
     ) -> None:
         # The client id is random, because any user who knows it could displace this connection.
-        super().__init__(client, address, secrets.token_hex(9), on_message)
+        super().__init__(client, address, secrets.token_hex(9), self._receive)
+        self._deliver, self._heard = on_message, False
         self.attempted = asyncio.Event()
         self._topics, self._on_ready, self._on_problem = topics, on_ready, on_problem
         self._outdated = asyncio.Event()
@@ -58,7 +70,7 @@ class BrokerLink(Connection):
         """
         while True:
             try:
-                await self.keep((), self._opened, patient=self.attempted.is_set(), on_loss=self._failed)
+                await self._keep_while_responsive()
             except BrokerError as error:
                 transient = isinstance(error, BrokerUnreachable) or (
                     isinstance(error, BrokerRefused) and error.transient
@@ -97,6 +109,53 @@ class BrokerLink(Connection):
         """Subscribe to new topics, and again to ``renew``, which the broker may have revoked meanwhile."""
         self._subscribed.difference_update(renew)
         self._outdated.set()
+
+    async def _keep_while_responsive(self) -> None:
+        """Keep the connection until the broker stops answering, then drop it. Raise the errors of ``keep``.
+
+        A failed router or cable does not close the connection, and the MQTT keep-alive would take a minute.
+        """
+        keeping = asyncio.create_task(
+            self.keep(
+                (),
+                self._opened,
+                patient=self.attempted.is_set(),
+                on_loss=self._failed,
+                on_unstable=self._failed,
+                gate=_FixedGate(),
+            )
+        )
+        try:
+            while await self._probe():
+                self._heard = False
+                await asyncio.wait({keeping}, timeout=_SILENCE)
+                if keeping.done():
+                    return keeping.result()
+        finally:
+            keeping.cancel()
+            await asyncio.gather(keeping, return_exceptions=True)
+        silent, self._transport = self._transport, None
+        self.losses += 1
+        self._failed(f"{self._address}: no answer within {_SILENCE:g} s")
+        if silent is not None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_SILENCE / 50):
+                    await silent.close()
+
+    async def _probe(self) -> bool:
+        """Return False if the connection is open, but the broker does not answer a repeated subscription."""
+        losses = self.losses
+        try:
+            if not self._heard:
+                with contextlib.suppress(NotPermitted):  # a refusal is an answer too
+                    await self.subscribe(self._topics()[-1:], _SILENCE)
+        except BrokerUnreachable:
+            return self._heard or losses != self.losses
+        return True
+
+    def _receive(self, topic: str, payload: bytes) -> None:
+        self._heard = True
+        self._deliver(topic, payload)
 
     async def _subscribe_missing(self) -> str | None:
         """Subscribe to the topics not yet granted. Return a description of the first failure, or None.

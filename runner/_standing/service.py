@@ -234,11 +234,11 @@ class AgentService:
         self._report_fallback()
 
     def _report_fallback(self) -> None:
-        """Publish the largest fallback share that may be in use, which ``vicinal network remove`` checks."""
+        """Publish the largest fallback share that may be in use, which ``vicinal network`` checks."""
         assigned = self._network.config.fallback_of(self._settings.member)
         share = list(map(max, self.member.reserved, assigned))
         report = messages.encode({"revision": self._network.revision, "fallback": share})
-        if report != self._fallback_report:
+        if report != self._fallback_report and "ledger" not in self.problems:
             self._fallback_report = report
             self._links[0].publish(self._topics.fallback, report, retain=True)
 

@@ -25,6 +25,7 @@ from tests.docs.blocks import DOCS, ROOT, Block
 from vicinal import runner
 from vicinal.runner.commands import cli
 from vicinal.topologies import load_scenario
+from vicinal.topologies._network_file import load_network
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.overrides import apply
 
@@ -113,7 +114,9 @@ class Sandbox:
         data = tomllib.loads(block.text)
         name = block.file or "unnamed.toml"
         (self.folder / name).write_text(block.text + "\n")
-        if {"topology", "environment"} <= data.keys():
+        if "decisions" in data:
+            load_network(self.folder / name)
+        elif {"topology", "environment"} <= data.keys():
             load_scenario(self.folder / name)
         else:
             Scenario.model_validate({**AROUND, **data})

@@ -97,9 +97,12 @@ class Garage:
         self._spawn(serve(self.folder, program, None, self.broker_log.add))
         await self.broker_log.until("serving")
 
+    def signal_broker(self, number):
+        os.kill(int(re.findall(r", process (\d+)", str(self.broker_log.items))[-1]), number)
+
     async def crash_broker(self):
         """Kill the broker's server, and wait until it has been restarted."""
-        os.kill(int(re.findall(r", process (\d+)", str(self.broker_log.items))[-1]), signal.SIGKILL)
+        self.signal_broker(signal.SIGKILL)
         await self.broker_log.until("serving")
 
     def arguments(self, member):

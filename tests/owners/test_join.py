@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import threading
 
 import numpy as np
@@ -12,6 +13,7 @@ import vicinal
 from tests.owners.conftest import confirmed
 from vicinal.node._standing.ledger import Ledger
 from vicinal.node._standing.member import Member
+from vicinal.runner._standing import link
 
 pytestmark = pytest.mark.broker
 
@@ -43,6 +45,18 @@ async def test_a_member_votes_only_while_its_callback_succeeds(make_garage, monk
     assert any(schedule.limit_at(decision["start"] + 0.49) == (3,) for schedule in held)
     assert not {"broker", "on_schedule"} & a.problems.keys()
     assert threading.current_thread() not in writers
+
+
+async def test_a_connection_that_goes_silent_is_replaced(make_garage, monkeypatch):
+    garage = make_garage()
+    monkeypatch.setattr(link, "_SILENCE", 0.2)
+    await garage.serve()
+    a, _ = [await garage.join(member) for member in "ab"]
+    garage.signal_broker(signal.SIGSTOP)
+    await a.feed.until(lambda _: "no answer" in a.problems.get("broker", ""))
+    monkeypatch.undo()
+    garage.signal_broker(signal.SIGCONT)
+    await a.feed.skip().until(confirmed(members=2))
 
 
 async def test_mistakes_at_the_start_are_named_and_leave_no_task_behind(make_garage):

@@ -48,6 +48,26 @@ async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(ma
     assert changed == {"c.login", "c.owner.login"}
 
 
+async def test_an_edited_copy_applies_unless_it_is_outdated(make_garage, capsys):
+    garage = make_garage(scheme="mqtts")
+    garage.source.write_text(garage.source.read_text().replace("18.0", "30.0"))
+    assert await garage.change("update", garage.source) == 0
+    stored = tomllib.loads(garage.file.read_text())
+    assert (stored["environment"]["capacities"], stored["broker"]["ca"]) == ([30], "ca.pem")
+    assert await garage.change("update", garage.source) == 2
+    assert "has revision 0" in capsys.readouterr().err
+
+
+async def test_an_operator_can_bring_a_certificate(make_garage, capsys):
+    garage, other = [make_garage(name, scheme="mqtts") for name in "12"]
+    files = "ca.pem", "broker/certificate.pem", "broker/key.pem"
+    init = ["network", "init", str(garage.file), f"--out={garage.root}", f"--cert={garage.folder / files[1]}"]
+    assert main([*init, f"--key={other.folder / files[2]}"]) == 2
+    assert "not the private key" in capsys.readouterr().err
+    assert main([*init, f"--key={garage.folder / files[2]}"]) == 0
+    assert all((garage.root / name).read_bytes() == (garage.folder / name).read_bytes() for name in files)
+
+
 async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_garage, capsys):
     garage = make_garage()
     before, text = contents(garage.folder), garage.source.read_text()
@@ -79,6 +99,9 @@ async def test_a_member_takes_over_from_another_while_the_network_runs(make_gara
     _, b, _ = [await garage.join(member, files.get(member)) for member in "abc"]
     assert await garage.change("add", "f", "--neighbours", "c") == 0
     await garage.broker_log.until("reloaded")
+    monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 0.1)
+    assert await garage.change("share", "a=0", "f=8") == 2  # f has no ledger yet
+    monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 120)
     f = await garage.join("f")
     assert await garage.change("share", "a=0", "f=8") == 0
     await agent_log.until("f: fallback: the higher fallback share applies once")

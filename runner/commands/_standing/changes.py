@@ -1,7 +1,8 @@
 """``vicinal network add``, ``share``, ``remove`` and ``update``: change a network while it runs.
 
 The agents themselves make sure that a raised fallback share applies only once the others have lowered theirs.
-They cannot check members that join or leave, so these commands do: both need a fallback share of 0.
+They cannot check members that join or leave, so these commands do: both need a fallback share of 0. An agent
+without a ledger trusts its network file, so a share is raised only for an agent that has already run.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import operator
 import secrets
 import tomllib
 from dataclasses import replace
@@ -55,9 +57,15 @@ def change(arguments: argparse.Namespace) -> list[str]:
             edited, table = read_portable(arguments.file)
             if str(network_address(edited)) != str(folder.address):
                 raise UserError(f"{arguments.file}: broker.url cannot change; it is {folder.address}")
+            if edited.revision != old.revision:
+                raise UserError(
+                    f"{arguments.file}: has revision {edited.revision}, so it could undo later changes; "
+                    f"edit a copy of {folder.file}, which has revision {old.revision}"
+                )
             data = {**table, "broker": {**table["broker"], "ca": data["broker"].get("ca")}}
         data["revision"] = old.revision + 1
-        new = parse_edited(folder.file, data)
+        hint = "--connect A B adds an edge." if arguments.action == "remove" else ""
+        new = parse_edited(folder.file, data, hint)
         _check(folder, new, device_off=getattr(arguments, "device_off", False))
         folder.save(new, data)
     return _instructions(folder, old.config)
@@ -125,37 +133,52 @@ def _check(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> 
     for member, share in (new.fallback or {}).items():
         if member not in old.neighbours and any(share):
             raise UserError(f"fallback.{member}: a new member starts with 0; raise it once its agent runs")
+        if any(map(operator.gt, share, old.fallback_of(member))):
+            _require_report(
+                folder,
+                member,
+                f"The share of {member} can be raised only while its agent runs",
+                since=folder.admitted[member],
+            )
     for member in old.neighbours:
-        if member in new.neighbours or member not in folder.last_held or device_off:
-            continue
-        remedy = "If its device is disconnected for good, use --device-off"
-        if old.fallback and any(old.fallback[member]):
-            raise UserError(
-                f"{member} has a fallback share, which its device may use even without a login. First set "
-                f"it to 0 with vicinal network share, and give {member} the new file. {remedy}"
-            )
-        try:
-            released = asyncio.run(_has_released(folder, member))
-        except BrokerError as error:
-            raise UserError(
-                f"cannot ask whether {member} has given up its share: {error}. {remedy}"
-            ) from None
-        if not released:
-            raise UserError(
-                f"{member} has not reported that its fallback share is 0. Give it {folder.file} "
-                f"and try again four intervals later. {remedy}"
-            )
+        if member not in new.neighbours and member in folder.last_held and not device_off:
+            _check_removal(folder, member)
 
 
-async def _has_released(folder: NetworkFolder, member: str) -> bool:
-    """Return whether a member's agent reports a fallback share of 0, under a recent enough network file."""
-    released = asyncio.Event()
+def _check_removal(folder: NetworkFolder, member: str) -> None:
+    remedy = "If its device is disconnected for good, use --device-off"
+    if any(folder.network.config.fallback_of(member)):
+        raise UserError(
+            f"{member} has a fallback share, which its device may use even without a login. First set it to "
+            f"0 with vicinal network share, and give {member} the new file. {remedy}"
+        )
+    advice = f"Give {member} the current {folder.file} and try again three intervals later. {remedy}"
+    _require_report(folder, member, advice, since=folder.last_held[member] + 1, zero=True)
+
+
+def _require_report(
+    folder: NetworkFolder, member: str, advice: str, *, since: int, zero: bool = False
+) -> None:
+    """Raise ``UserError`` unless a member's agent has reported its fallback share to the broker.
+
+    The agent must have revision ``since`` of the network file or a later one. ``zero`` requires a share of 0.
+    """
+    try:
+        if not asyncio.run(_find_report(folder, member, since, zero)):
+            expected = "that its fallback share is 0" if zero else "to the broker"
+            raise UserError(f"agent {member} has not reported {expected}. {advice}")
+    except BrokerError as error:
+        raise UserError(f"cannot ask agent {member}: {error}. {advice}") from None
+
+
+async def _find_report(folder: NetworkFolder, member: str, since: int, zero: bool) -> bool:
+    found = asyncio.Event()
 
     def receive(topic: str, payload: bytes) -> None:
         with contextlib.suppress(ValueError, KeyError, TypeError):  # a malformed report proves nothing
             report = json.loads(payload)
-            if report["revision"] > folder.last_held[member] and not any(report["fallback"]):
-                released.set()
+            if report["revision"] >= since and not (zero and any(report["fallback"])):
+                found.set()
 
     address = replace(folder.address, user=OPERATOR, password=folder.passwords[OPERATOR])
     transport = make_transport("gmqtt", address, secrets.token_hex(9), receive)
@@ -166,10 +189,10 @@ async def _has_released(folder: NetworkFolder, member: str) -> bool:
         )
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_REPORT_TIMEOUT):
-                await released.wait()
+                await found.wait()
     finally:
         await transport.close()
-    return released.is_set()
+    return found.is_set()
 
 
 def _instructions(folder: NetworkFolder, old: NetworkConfig) -> list[str]:

@@ -35,7 +35,7 @@ def create(source: Path, out: Path, listen: str, cert: Path | None, key: Path | 
     """Create the folder ``out`` for the network file ``source``, and return instructions for the operator.
 
     Raises:
-        UserError: if a file is invalid, or ``out`` is not empty.
+        UserError: if a file is invalid, or ``out`` already holds a network.
     """
     network, data = read_portable(source)
     address = network_address(network)
@@ -44,16 +44,19 @@ def create(source: Path, out: Path, listen: str, cert: Path | None, key: Path | 
         data["broker"]["ca"] = AUTHORITY
     try:
         out.mkdir(parents=True, exist_ok=True)
-        if any(out.iterdir()):
-            raise UserError(f"--out {out}: is not empty; use a new folder, or vicinal network update")
+        if taken := [name for name in (NETWORK, AUTHORITY, "broker", "logins") if (out / name).exists()]:
+            raise UserError(
+                f"--out {out}: already has {taken[0]}; use a new folder, or vicinal network update"
+            )
     except OSError as error:
         raise UserError(f"--out {out}: {error.strerror}; expected a new folder") from None
     try:
         for name, content in files.items():
             write_file(out / name, content, 0o644 if name == AUTHORITY else 0o600)
-        folder = NetworkFolder(out, parse_edited(out / NETWORK, data), listen, {}, {})
+        hint = f"Copy any files that {source} names into {out} first."
+        folder = NetworkFolder(out, parse_edited(out / NETWORK, data, hint), listen)
         folder.save(folder.network, data)
-    except BaseException:  # leave the folder empty, so that the command can be repeated
+    except BaseException:  # remove the new files, so that the command can be repeated
         (out / AUTHORITY).unlink(missing_ok=True)
         for name in ("broker", "logins"):
             shutil.rmtree(out / name, ignore_errors=True)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import os
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -49,14 +49,16 @@ class NetworkFolder:
         listen: the interface on which the broker listens.
         passwords: the password of each broker user.
         last_held: for each member that ever had a fallback share, the last revision that gave it one.
+        admitted: for each member, the revision that admitted it.
         version: the ``file_version`` of the network file from before it was read.
     """
 
     path: Path
     network: NetworkFile
     listen: str
-    passwords: dict[str, str]
-    last_held: dict[str, int]
+    passwords: dict[str, str] = field(default_factory=dict)
+    last_held: dict[str, int] = field(default_factory=dict)
+    admitted: dict[str, int] = field(default_factory=dict)
     version: tuple[int, ...] = ()
 
     @classmethod
@@ -72,6 +74,7 @@ class NetworkFolder:
             if state["format"] != _FORMAT:
                 raise UserError(f"{path / _STATE}: has format {state['format']}; upgrade vicinal to read it")
             listen, known, last_held = state["listen"], dict(state["passwords"]), dict(state["last_held"])
+            admitted = dict(state["admitted"])
             network = load_network(path / NETWORK)
         except ScenarioError as error:
             raise UserError(str(error)) from None
@@ -87,7 +90,7 @@ class NetworkFolder:
             raise UserError(
                 f"{path / NETWORK}: {missing[0]} has no login; undo the edit, and use vicinal network add"
             )
-        return cls(path, network, listen, {user: known[user] for user in users}, last_held, version)
+        return cls(path, network, listen, {user: known[user] for user in users}, last_held, admitted, version)
 
     @property
     def file(self) -> Path:
@@ -117,11 +120,12 @@ class NetworkFolder:
             name: network.revision for name, share in (config.fallback or {}).items() if any(share)
         }
         for member in admitted:
+            self.admitted[member] = network.revision
             agent, owner = access.agent_user(member), owner_user(member)
             logins = Login(agent, self.passwords[agent], member), Login(owner, self.passwords[owner])
             for path, login in zip(self.login_files(member), logins, strict=True):
                 write_file(path, login.as_toml().encode())
-        state = {"listen": self.listen, "passwords": self.passwords, "last_held": self.last_held}
+        state = {key: getattr(self, key) for key in ("listen", "passwords", "last_held", "admitted")}
         write_file(self.path / _STATE, json.dumps({"format": _FORMAT, **state}, indent=2).encode())
         for name, text in self.server_files("mosquitto", self.listen, self.path / "broker").items():
             if (
@@ -178,16 +182,16 @@ def read_portable(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
     return network, data
 
 
-def parse_edited(path: Path, data: Mapping[str, Any]) -> NetworkFile:
+def parse_edited(path: Path, data: Mapping[str, Any], hint: str = "") -> NetworkFile:
     """Validate the TOML data that is about to be stored at ``path``.
 
     Raises:
-        UserError: if the data is not a valid network.
+        UserError: if the data is not a valid network. The message ends with ``hint``.
     """
     try:
         network = parse_network(path, data)
     except ScenarioError as error:
-        raise UserError(f"{error}\nNothing was changed.") from None
+        raise UserError(f"{error}\nNothing was changed. {hint}".rstrip()) from None
     # On macOS, the login files of two such members would overwrite each other.
     seen: dict[str, str] = {}
     for member in network.config.neighbours:

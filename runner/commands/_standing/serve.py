@@ -44,6 +44,7 @@ async def serve(
     try:
         while True:
             report(f"restarting the broker, because {await broker.run()}")
+            await asyncio.sleep(_POLL_FOLDER)  # a server that keeps failing must not occupy a processor
     except BrokerError as error:
         raise UserError(str(error)) from None
 
