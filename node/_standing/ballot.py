@@ -134,8 +134,9 @@ class Ballot:
         clocks = Terms(maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock()))
         token, absent, highest, negated_lowest = census.maxima
         roll = RollCall(tree.agents, pool.sums, terms)
-        everybody = census.sums[0] == sum(map(_hash_name, config.neighbours))
-        self._check_participants(roll, complete=everybody and not absent)
+        # An absent neighbour of any participant may be a member that this member's file does not list yet.
+        everybody = not absent and census.sums[0] == sum(map(_hash_name, config.neighbours))
+        self._check_participants(roll, complete=everybody)
         self.has_room = everybody and config.describe_excess(claims.sums) is None
 
         if renewal and highest == -negated_lowest and roll.members == renewal.members:

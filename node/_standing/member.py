@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 _RAISE_PENDING = (
     "the higher fallback share applies once all members of this network file "
-    "have confirmed a decision with shares that leave room for it"
+    "are connected and have confirmed a decision with shares that leave room for it"
 )
 
 

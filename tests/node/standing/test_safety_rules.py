@@ -183,6 +183,18 @@ def newcomer_listens_to_a_member_that_does_not_know_it(street):
     street.add("d", config, ProportionalPool(3))
 
 
+@needs(Ballot._decide, "not absent and ", "")
+def taker_gets_an_outdated_file_after_a_newcomer_took_the_share(street):
+    neighbours = {**CONFIG.neighbours, "a": ("b", "c", "d"), "d": ("a",)}
+    config = replace(CONFIG, neighbours=neighbours, fallback={**CONFIG.fallback, "d": (0.0, 0.0)})
+    street.add("d", config, ProportionalPool(3))
+    for name in "ad":
+        street.reload(name, replace(config, fallback={**CONFIG.fallback, "a": (0.0, 0.0), "d": (6.0, 12.0)}))
+    street.run_until(1005)
+    street.crash("d")
+    street.reload("c", replace(CONFIG, fallback=MOVED))
+
+
 @needs(CatchUp._find, " and decision.id == name", "", "agreement")
 def others_decide_again_without_a_member_that_had_prepared(street):
     for name in "bc":
