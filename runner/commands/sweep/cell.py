@@ -35,7 +35,7 @@ METRICS = {
     "restarts": "number of agent restarts",
     "agents": "number of agents",
     "diameter": "diameter of the graph, or of the spanning tree",
-    "distance": "allocation error relative to the largest share; consensus: error",
+    "distance": "allocation error relative to the largest share; otherwise error or certificate",
     "price_error": "price error relative to the largest price",
     "welfare": "welfare, as in the result of a run",
     "welfare_missing": "optimal welfare minus achieved welfare",
@@ -166,8 +166,11 @@ def _measured(result: Result) -> Row:
 def _off(result: Result) -> float | None:
     """Return how far the run's main output, such as the allocation, is from its expected value.
 
-    The main output is the first of ``result.quantities``. Return None if there is none.
+    The main output is the first of ``result.quantities``. A result with a ``certificate`` of its distance
+    from equilibrium uses that instead. Return None if there is neither.
     """
+    if isinstance(certificate := result.numbers.get("certificate"), float):
+        return certificate
     return next((quantity.off for quantity in result.quantities), None)
 
 
