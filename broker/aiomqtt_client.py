@@ -7,6 +7,7 @@ The adapter works around the following behaviour of aiomqtt:
 - It leaves Nagle's algorithm enabled by default.
 - It misses a connection that closes before CONNACK, and leaks one on which CONNACK never arrives.
 - It can register a closed socket with the event loop.
+- On uvloop it misses a TCP reset that follows unread messages, because uvloop stops polling the socket.
 - It keeps waiting for a SUBACK after the connection is lost.
 """
 
@@ -22,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 import aiomqtt
 from paho.mqtt.client import convert_connack_rc_to_reason_code
-from paho.mqtt.enums import ConnackCode
+from paho.mqtt.enums import ConnackCode, MQTTErrorCode
 
 from vicinal.broker import tls
 from vicinal.broker._subscribing import subscribe_in_batches
@@ -49,6 +50,8 @@ _UNAVAILABLE = (3, 0x88)
 OVERHEAD = 100
 # Seconds to wait for pending messages, and then for DISCONNECT, if the peer does not read.
 CLOSE_TIMEOUT = 5.0
+# Seconds between checks of the keep-alive and of the socket's error state.
+_CHECK_EVERY = 0.5
 
 # Silence aiomqtt and paho, because this adapter raises their errors as exceptions.
 _QUIET = logging.getLogger(f"{__name__}.aiomqtt")
@@ -259,18 +262,32 @@ class _Client(aiomqtt.Client):
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 
     def _on_socket_register_write(self, client: Any, userdata: Any, sock: Any) -> None:
-        def write() -> None:
-            try:
-                client.loop_write()
-            except Exception as error:
-                if not self._disconnected.done():
-                    self._disconnected.set_exception(error)
-
         def register() -> None:
-            if sock.fileno() >= 0:  # the broker may have closed the connection in the meantime
-                self._loop.add_writer(sock.fileno(), write)
+            if sock.fileno() < 0:
+                return  # the connection was closed in the meantime
+            try:
+                self._loop.add_writer(sock.fileno(), self._transfer, client.loop_write)
+            except RuntimeError:  # uvloop has stopped polling the socket after a TCP reset
+                self.shut()
+                self._transfer(client.loop_write)
 
         self._loop.call_soon_threadsafe(register)
+
+    async def _misc_loop(self) -> None:
+        """Run paho's keep-alive, and close the connection if its socket has an error."""
+        while self._client.loop_misc() == MQTTErrorCode.MQTT_ERR_SUCCESS:
+            await asyncio.sleep(_CHECK_EVERY)
+            sock = self._client.socket()
+            if isinstance(sock, socket.socket) and sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                self._client._loop_rc_handle(MQTTErrorCode.MQTT_ERR_CONN_LOST)
+
+    def _transfer(self, step: Callable[[], object]) -> None:
+        """Run one of paho's I/O steps, and report an exception as a lost connection."""
+        try:
+            step()
+        except Exception as error:
+            if not self._disconnected.done():
+                self._disconnected.set_exception(error)
 
     def shut(self) -> None:
         """Shut down the socket, if any. paho then sees the end of the stream and cleans up."""

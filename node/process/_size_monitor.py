@@ -46,7 +46,8 @@ class SizeMonitor:
     def __init__(self, start: Mapping[str, Any], warn: Callable[[str], None]) -> None:
         login = start["shared"] or start["agents"][0]["access"]
         address = Address.at(start.get("direct") or start["broker"], login["user"], login["password"])
-        self._probe = BrokerProbe(address, start["client"], f"{start['run']}/", TIMEOUT)
+        # Test with gmqtt, which notices each disconnection at once.
+        self._probe = BrokerProbe(address, "gmqtt", f"{start['run']}/", TIMEOUT)
         self._warn = warn
         self._delivered = 0  # the largest payload that passed a test
         self._unrecorded: set[str] = set()  # telemetry topics that have caused a warning

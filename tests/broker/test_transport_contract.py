@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 from collections import Counter
 from dataclasses import replace
 
@@ -318,6 +319,37 @@ async def test_a_socket_that_closes_before_a_pending_write_is_not_registered(mak
         inner.shut()
         inner._client.loop_read()
         await client.until(lambda: client.lost)
+    assert errors == []
+
+
+def test_a_reset_during_a_burst_is_reported_on_uvloop_without_the_keep_alive(library, monkeypatch):
+    monkeypatch.setattr(f"broker.{library}_client.KEEPALIVE", 3600)
+    errors = []
+
+    async def reset(listener, messages):
+        loop, lost = asyncio.get_running_loop(), asyncio.Queue()
+        loop.set_exception_handler(lambda _, context: errors.append(context))
+        transport = make_transport(library, Address(*listener.getsockname()), "x", print, lost.put_nowait)
+        opening = asyncio.create_task(transport.open(WAIT))
+        peer, _ = await asyncio.to_thread(listener.accept)
+        with peer:  # closing a socket with unread input sends a TCP reset
+            await asyncio.to_thread(peer.recv, 1)
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            peer.sendall(CONNACK)
+            await opening
+            for _ in range(messages):
+                transport.publish(SAY_A, b"x")
+                await asyncio.sleep(0)
+            peer.sendall(b"\x30\x04\x00\x01tx" * 10)  # messages that the client reads only after the reset
+        try:
+            await asyncio.wait_for(lost.get(), WAIT)
+        finally:
+            await transport.close()
+
+    factory = pytest.importorskip("uvloop").new_event_loop
+    with asyncio.Runner(loop_factory=factory) as runner, socket.create_server(("127.0.0.1", 0)) as listener:
+        for messages in range(7):  # vary the stage of publishing at which the reset arrives
+            runner.run(reset(listener, messages))
     assert errors == []
 
 
