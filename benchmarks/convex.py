@@ -141,6 +141,8 @@ def scale(arguments):
 def random(arguments):
     counts, steps = Counter(), []
     for seed in range(*arguments.seeds):
+        if counts and seed % 100 == 0:
+            print(f"before seed {seed}:", dict(counts), flush=True)
         environment, power, money = instances.sample(seed)
         best = solve_centrally(environment)
         overload = 0.0 if math.isfinite(best) else solve_centrally(environment, overload=True)

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.game import Workload
+from vicinal.runner.judge.simulated_run import kept
 
 if TYPE_CHECKING:
     import random
+    from collections.abc import Iterator, Mapping
 
     import networkx as nx
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.node.protocol import AgentConfig
+    from vicinal.runner.judge.simulated_run import Records
 
 # On graphs with more agents, the search stops after one step, because each sum takes many rounds.
 _FEW = 10
@@ -54,4 +59,14 @@ def _sample(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
     }
 
 
-WORKLOADS = {"rounds": Workload(_sample)}
+def _check(configs: Mapping[str, AgentConfig], results: Mapping[str, Any], records: Records) -> Iterator[str]:
+    """Yield a message for each failed check, and for a search that stalls before its limit on steps."""
+    agent, first = next(iter(results.items()))
+    if first.agents != len(configs):
+        yield f"N = {first.agents}, expected {len(configs)}"
+    if first.stalled and first.steps < (configs[agent].rules["stopping"].get("max_rounds") or math.inf):
+        yield first.stalled
+    yield from kept(configs, results, records)
+
+
+WORKLOADS = {"rounds": Workload(_sample, _check)}

@@ -59,6 +59,7 @@ class ClearingResult(AgentResult):
             the multipliers that prove it.
         tax: its payment; 0 unless the status is ``optimal``.
         steps: the iterations of the search.
+        diameter: the diameter of the spanning tree.
     """
 
     status: str
