@@ -43,17 +43,19 @@ HANG = 300
 
 
 class Network:
-    """A broker and one ``vicinal agent`` per member, on a ring with chords: four neighbours each.
+    """A broker and one ``vicinal agent`` per member, on a binary tree or a ring with chords (degree 4).
 
     Attributes:
         printed: decision number -> member -> the decision that the agent printed at the time.
     """
 
-    def __init__(self, root: Path, agents: int, interval: float, server: str) -> None:
+    def __init__(self, root: Path, agents: int, interval: float, server: str, graph: str) -> None:
         self.root, self.interval = root, interval
         self.members = names = [f"m{k:02}" for k in range(agents)]
         hops = 1, max(1, int(agents**0.5))
         edges = {tuple(sorted((names[k], names[(k + hop) % agents]))) for k in range(agents) for hop in hops}
+        if graph == "tree":
+            edges = {(names[(k - 1) // 2], names[k]) for k in range(1, agents)}
         with socket.create_server(("127.0.0.1", 0)) as free:
             url = f"mqtt://127.0.0.1:{free.getsockname()[1]}"
         file = {
@@ -170,9 +172,9 @@ async def sleep_until(moment: float) -> None:
 
 
 @contextlib.asynccontextmanager
-async def running(agents: int, interval: float, server: str) -> AsyncIterator[Network]:
+async def running(agents: int, interval: float, server: str, graph: str) -> AsyncIterator[Network]:
     with tempfile.TemporaryDirectory() as folder:
-        network = Network(Path(folder), agents, interval, server)
+        network = Network(Path(folder), agents, interval, server, graph)
         try:
             await network.start(BROKER)
             await asyncio.gather(*map(network.start, network.members))
@@ -250,14 +252,14 @@ async def measure(options: argparse.Namespace) -> None:
         agents, interval = (
             (3, options.idle_interval) if name == "idle" else (options.agents, options.interval)
         )
-        async with running(agents, interval, options.server) as network:
+        async with running(agents, interval, options.server, options.graph) as network:
             if name == "steady":
                 figures = await steady(network, options.seconds)
             else:
                 figures = await (crashes(network, options.crashes) if name == "crashes" else idle(network))
             await network.stop()
             setting = {"experiment": name, "agents": agents, "interval": interval, "server": options.server}
-            print(json.dumps({**setting, **figures, **network.audit()}), flush=True)
+            print(json.dumps({**setting, "graph": options.graph, **figures, **network.audit()}), flush=True)
 
 
 def main() -> None:
@@ -269,6 +271,7 @@ def main() -> None:
     parser.add_argument("--crashes", type=int, default=5, help="kills of an agent, and as many of the broker")
     parser.add_argument("--idle-interval", type=float, default=30.0)
     parser.add_argument("--server", choices=("nats", "mosquitto"), default="nats")
+    parser.add_argument("--graph", choices=("chords", "tree"), default="chords")
     asyncio.run(until_signal(measure(parser.parse_args())))
 
 

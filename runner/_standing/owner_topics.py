@@ -134,7 +134,7 @@ class OwnerTopics:
             self._limit_timer.cancel()
         now = time.time()
         self._publish_limit(schedule.limit_at(now))
-        delay = min(schedule.next_change(now) - now, _CLOCK_CHECK)
+        delay = min(max(schedule.next_change(now) - now, 0.001), _CLOCK_CHECK)
         self._limit_timer = asyncio.get_running_loop().call_later(delay, self._follow, schedule)
 
     def _publish_limit(self, limit: tuple[float, ...]) -> None:

@@ -74,7 +74,7 @@ class AgentService:
         self._topics = MemberTopics(network.config.name, settings.member)
         self._tasks: list[asyncio.Task[None]] = []
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_deadline = 0.0
+        self._timer_deadline, self._timer_outdated = 0.0, False
         self._fallback_report = b""
         self._writer = WriterThread()
         self._links = self._make_links()
@@ -188,21 +188,24 @@ class AgentService:
             return
         try:
             action(*arguments)
-            self._set_timer()
         except Exception as error:
             self._stop(error)
+        if not self._timer_outdated:  # update it once for all the messages that arrive together
+            self._timer_outdated = True
+            self._loop.call_soon(self._set_timer)
 
     def _set_timer(self) -> None:
         """Make sure that the timer fires by the member's deadline. Firing early is harmless."""
-        deadline = self.member.deadline
-        if deadline == math.inf:
+        deadline, self._timer_outdated = self.member.deadline, False
+        if deadline == math.inf or self.stopped.done():
             return
         if self._timer is not None:
             if self._timer_deadline <= deadline:
                 return
             self._timer.cancel()
         self._timer_deadline = deadline
-        self._timer = self._loop.call_later(deadline - time.monotonic(), self._tick)
+        # uvloop rounds delays to milliseconds, so a shorter one would spin until the deadline.
+        self._timer = self._loop.call_later(max(deadline - time.monotonic(), 0.001), self._tick)
 
     def _tick(self) -> None:
         self._timer = None

@@ -75,7 +75,9 @@ class Feed:
 class Garage:
     """The operator's folder and everything that a test starts for it. ``stack`` stops it all."""
 
-    def __init__(self, root, stack, *, scheme="mqtt", interval=0.5):
+    def __init__(self, root, stack, *, scheme="mqtt", interval=None):
+        # A decision must fit into an interval, so a busy machine gets longer ones.
+        self.interval = interval = interval or 0.5 * min(8, 1 + os.getloadavg()[0] // (3 * os.cpu_count()))
         root.mkdir()
         self.root, self.folder, self._stack = root, root / "network", stack
         self.file, self.source = self.folder / "network.toml", root / "garage.toml"

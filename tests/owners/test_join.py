@@ -42,7 +42,7 @@ async def test_a_member_votes_only_while_its_callback_succeeds(make_garage, monk
         a.set_input(theta=1)
     reachable = True
     decision = await a.feed.until(confirmed(members=3, limit=3, price=1, payment=-5, tag="full"))
-    assert any(schedule.limit_at(decision["start"] + 0.49) == (3,) for schedule in held)
+    assert any(schedule.limit_at(decision["start"] + 0.95 * garage.interval) == (3,) for schedule in held)
     assert not {"broker", "on_schedule"} & a.problems.keys()
     assert threading.current_thread() not in writers
 

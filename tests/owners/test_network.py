@@ -71,7 +71,7 @@ async def test_an_operator_can_bring_a_certificate(make_garage, capsys):
 async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_garage, capsys):
     garage = make_garage()
     before, text = contents(garage.folder), garage.source.read_text()
-    (slower := garage.root / "slower.toml").write_text(text.replace("interval = 0.5", "interval = 9"))
+    (slower := garage.root / "slower.toml").write_text(text.replace("interval = ", "interval = 9"))
     (renamed := garage.root / "renamed.toml").write_text(text.replace('"c"', '"f"').replace("c = 4", "f = 4"))
     for words, cause in [
         (["add", "a", "--neighbours", "b"], "already a member"),

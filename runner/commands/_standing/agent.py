@@ -50,13 +50,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     """Run the agent until a signal stops it."""
+    from vicinal.node.process.runner_line import loop_factory
+
     handler, level = logging.StreamHandler(), _log.level
     handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%Y-%m-%d %H:%M:%S"))
     _log.addHandler(handler)
     _log.setLevel(logging.INFO)
     try:
-        with contextlib.suppress(Interrupted):
-            asyncio.run(until_signal(_run(arguments)))
+        with contextlib.suppress(Interrupted), asyncio.Runner(loop_factory=loop_factory()) as runner:
+            runner.run(until_signal(_run(arguments)))
     finally:
         _log.removeHandler(handler)
         _log.setLevel(level)
