@@ -56,7 +56,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
             largest input. None without a record, or if estimates need not be convex combinations.
         rounds_to_tolerance: the rounds of the primitive until all estimates were first within ``tolerance``
             of the mean. None without a complete record, or if the run does not average over all agents.
-            Only recorded rounds count, so a thinned record gives a number up to about 1 % too large.
+            Only recorded rounds count, so a thinned record gives a number up to about 2 % too large.
     """
     rules, results, parts = run.game.rules, run.results, run.finished_components
     primitive = rules["primitive"]

@@ -57,8 +57,10 @@ def writing(path: Path) -> Iterator[Path]:
         raise RecordError(f"cannot write {path}: {cause}") from error
 
 
-def write_pieces(pieces: Iterable[Record], path: Path) -> bool:
+def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = False) -> bool:
     """Write the pieces of a record atomically to one file. Without pieces, write nothing and return False.
+
+    With ``undivided``, each piece becomes one row group, which is faster to read as a whole.
 
     Raises:
         RecordError: if the file cannot be written.
@@ -70,7 +72,7 @@ def write_pieces(pieces: Iterable[Record], path: Path) -> bool:
         return False
     with writing(path) as temporary, pq.ParquetWriter(temporary, first.schema, **_OPTIONS) as writer:
         for table in chain([first], tables):
-            writer.write_table(table, GROUP_ROWS)
+            writer.write_table(table, len(table) if undivided else GROUP_ROWS)
     return True
 
 

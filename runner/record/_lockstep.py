@@ -13,9 +13,9 @@ import numpy as np
 
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.record import _thinning
-from vicinal.runner.record._columns import Record, concatenate, index_of
+from vicinal.runner.record._columns import Record, concatenate, index_of, sort_rows
 from vicinal.runner.record.batch import MAX_COLUMNS, _is_name
-from vicinal.runner.record.parquet import PART_ROWS, ChunkWriter, RecordError
+from vicinal.runner.record.parquet import ChunkWriter, RecordError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 
 Names = tuple[str, ...]
 # Buffered measurements are written after this many seconds, so that the page can follow a slow run.
-_FLUSH_SECONDS = 2.0
+_FLUSH_SECONDS = 5.0
+# They are also written once there are this many values, which take about 100 bytes each while being written.
+_FLUSH_VALUES = 500_000
 
 
 @dataclass(slots=True)
@@ -85,6 +87,7 @@ class LockstepRecorder:
     ) -> None:
         self._ids = tuple(sorted(i for i, part in parts.items() if part.record_every))
         self._agents = [_Agent(i, k, parts[i].record_every) for k, i in enumerate(self._ids)]
+        self._indices = array("q", range(len(self._ids)))
         self._same_period = len({agent.every for agent in self._agents}) == 1
         self._thin, self._warn = thin, warn
         self._writer: ChunkWriter | None = None
@@ -126,13 +129,13 @@ class LockstepRecorder:
         if measure is None or not self._take_arrays(round_, measure, spoken.says):
             self._end_arrays(round_)
             self._take_messages(round_, spoken.says)
-        if self._buffered >= PART_ROWS or time.monotonic() - self._flushed_at >= _FLUSH_SECONDS:
+        if self._buffered >= _FLUSH_VALUES or time.monotonic() - self._flushed_at >= _FLUSH_SECONDS:
             self._flush()
 
     def close(self) -> None:
         """Write the measurements that are still buffered. This is called even if the run failed."""
         self._append_skipped()
-        self._flush()
+        self._flush(last=True)
 
     def _take_messages(self, round_: int, says: Mapping[str, Say]) -> None:
         """Record one round agent by agent. ``Telemetry.add`` defines which rounds are due."""
@@ -199,7 +202,7 @@ class LockstepRecorder:
 
     def _append(self, round_: int, names: Names, values: Matrix) -> None:
         buffer = self._buffers.get(names) or self._add_buffer(names, self._ids[0])
-        buffer.agents.frombytes(np.arange(len(values), dtype=np.int64).tobytes())
+        buffer.agents += self._indices
         buffer.rounds += array("q", [round_]) * len(values)
         buffer.times += array("d", [time.time()]) * len(values)
         buffer.values.frombytes(values.tobytes())
@@ -215,14 +218,23 @@ class LockstepRecorder:
                 raise AgentError(f"agent {agent} records a measurement named {name!r}; expected {expected}")
         return self._buffers.setdefault(names, _Buffer())
 
-    def _flush(self) -> None:
+    def _flush(self, *, last: bool = False) -> None:
         buffers, self._buffers = self._buffers, {}
         self._buffered, self._flushed_at = 0, time.monotonic()
         if buffers and self._writer is not None:
             run = self._writer.run
-            record = concatenate([rows.to_record(run, self._ids, names) for names, rows in buffers.items()])
+            # Pop the buffers, so that their memory is free before the rows are sorted.
+            record = concatenate(
+                [buffers.pop(names).to_record(run, self._ids, names) for names in list(buffers)]
+            )
+            record = replace(record, thinned_from=self._thinned_from)
             try:
-                self._writer._write_record(replace(record, thinned_from=self._thinned_from))
+                if last and self._thin and not self._writer.parts:
+                    record = sort_rows(record)
+                    record = _thinning.thin([record])
+                    self._writer._write_merged(record)
+                else:
+                    self._writer._write_record(record)
             except RecordError as error:
                 self._give_up(error)
 

@@ -1,9 +1,9 @@
 """Thin the record of a long run.
 
 Each epoch is kept whole until it has both ``FULL_ROUNDS`` recorded rounds and ``FULL_VALUES`` values. Later
-rounds are grouped into intervals whose length is 1 % of the round number. Each series (one measurement of one
+rounds are grouped into intervals whose length is 2 % of the round number. Each series (one measurement of one
 agent) keeps its first value in every interval and its last ``TAIL`` values. A run that is ten times as long
-therefore adds about 230 rounds. The rule depends only on the rows, so every execution mode gives the same
+therefore adds about 120 rounds. The rule depends only on the rows, so every execution mode gives the same
 record, and thinning twice changes nothing.
 """
 
@@ -50,7 +50,7 @@ def thin(pieces: Iterable[Record]) -> Record:
 def describe(first_round: int) -> str:
     """Return the notice that a record was thinned from the given round on."""
     return (
-        f"the record is thinned: from round {first_round:,} on, it keeps rounds about 1 % apart and the last "
+        f"the record is thinned: from round {first_round:,} on, it keeps rounds about 2 % apart and the last "
         "ones; set record.every = 1 to keep all"
     )
 
@@ -104,5 +104,5 @@ def _run_starts(values: Integers) -> Integers:
 def _interval_starts() -> Integers:
     starts = [0]
     while starts[-1] < 2**53:  # the limit on round numbers
-        starts.append(starts[-1] + max(1, starts[-1] // 100))
+        starts.append(starts[-1] + max(1, starts[-1] // 50))
     return np.array(starts, np.int64)

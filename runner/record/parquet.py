@@ -110,6 +110,12 @@ class ChunkWriter:
         self.parts += 1
         return path
 
+    def _write_merged(self, record: Record) -> None:
+        """Write a run's whole, sorted record as ``telemetry.parquet``, which saves merging it later."""
+        write_pieces([record], self._folder.with_suffix(".parquet"), undivided=True)
+        if not any(self._folder.iterdir()):
+            self._folder.rmdir()
+
     def flush(self) -> Path | None:
         """Write all buffered measurements to one new Parquet file."""
         return self.write(self.take())
