@@ -211,6 +211,8 @@ def _read_fallback(table: Any, adapter: StandingAdapter) -> dict[str, Vector]:
             if type(share) not in (int, float) or not 0 <= share < math.inf:
                 raise invalid(key, f"got {shown(share)}", "a finite number >= 0")
         shares[member] = tuple(float(given.get(name, 0.0)) for name in capacities)
+    for member, share in shares.items():
+        adapter.check_fallback(member, share)
     return shares
 
 

@@ -119,7 +119,7 @@ class OwnerPool(Pool):
         for table, name in {self._adapter.environment.agent_table: "", **self._adapter.input_keys}.items():
             if table and (match := re.match(rf"{re.escape(table)}(\.given)?\.[\w-]+", key)):
                 key = (name + key[match.end() :]).lstrip(".") or "input"
-        return str(dataclasses.replace(problem, key=key))
+        return str(dataclasses.replace(problem, key=key.removeprefix("environment.")))
 
 
 def _describe(member: str, source: Any) -> Mapping[str, Any]:

@@ -64,6 +64,11 @@ class GoodsAdapter(StandingAdapter):
         names = section.names or [f"good-{k}" for k in range(section.goods)]
         return dict(zip(names, section.capacities, strict=False))  # ``build`` reports unequal lengths
 
+    def check_fallback(self, member: str, share: Vector) -> None:
+        floor = self._read_bounds(member, {})["floor"]
+        if np.greater(floor, share).any():
+            raise invalid(f"fallback.{member}", f"got {shown(share)}", f"at least its floor, {shown(floor)}")
+
     def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         return {"class": str(values["class"])} if "class" in values else {}
 

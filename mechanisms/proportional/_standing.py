@@ -19,6 +19,7 @@ from vicinal.mechanisms.proportional.mechanism import FINEST
 from vicinal.mechanisms.proportional.sections import PlayerSection
 from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms
 from vicinal.node.consensus.spanning_tree import LARGEST
+from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
@@ -114,7 +115,7 @@ class _MarketBid(RepeatedBid):
             try:
                 checked_curve(config.agent, self.private, supply, "valuation")
             except Invalid as error:
-                raise NoDecision(str(error)) from None
+                raise AgentError(str(error)) from None
         return (yield from super().play(config, roll))
 
 

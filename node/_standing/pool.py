@@ -132,7 +132,8 @@ class Bid(ABC):
         Args:
             config: the driver's configuration, of which the rules and the private input are ignored.
         Raises:
-            NoDecision: if these participants cannot decide.
+            NoDecision: at all participants in the same round, if they cannot decide.
+            AgentError: if this member fails, so that the others continue without it.
         """
 
     @abstractmethod

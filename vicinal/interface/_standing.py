@@ -108,6 +108,9 @@ class StandingAdapter:
         """Return the pooled resources that a member uses."""
         return self.list_capacities()
 
+    def check_fallback(self, member: str, share: Vector) -> None:
+        """Check a member's fallback share against the public data."""
+
     @cached_property
     def step(self) -> float:
         """The granularity of shares; by default the fifth significant digit of the smallest capacity."""

@@ -10,8 +10,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.registry import protocol_of
-from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms, Verdict
+from vicinal.node._standing.pool import Bid, Proposal, Terms, Verdict
 from vicinal.node.protocol._user_code import locate
+from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain import plain
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def run_mechanism(
     """Run the protocol that the rules select among the participants, and return its result.
 
     Raises:
-        NoDecision: if the protocol raises an exception.
+        AgentError: if the protocol raises an exception, which ends this member's part in the decision.
     """
     inner = replace(
         config,
@@ -42,8 +43,10 @@ def run_mechanism(
     )
     try:
         return (yield from protocol_of(inner))
+    except AgentError:
+        raise
     except Exception as error:  # the user's code may raise anything, and the next input may work
-        raise NoDecision(f"{type(error).__name__}: {error}{locate(error)}") from error
+        raise AgentError(f"{type(error).__name__}: {error}{locate(error)}") from error
 
 
 class RepeatedBid(Bid):
@@ -83,7 +86,7 @@ class RepeatedBid(Bid):
         try:
             result = json.loads(json.dumps(plain(returned), allow_nan=False, default=lambda x: x.tolist()))
         except (AttributeError, TypeError, ValueError) as error:
-            raise NoDecision(f"the mechanism's result is not JSON data: {error}") from error
+            raise AgentError(f"the mechanism's result is not JSON data: {error}") from error
         if not isinstance(result, dict):
             result = {"value": result}
         column = None if self._outcome is None else self._outcome.payment

@@ -1,0 +1,75 @@
+"""Build standing networks from tables, and run their decisions."""
+
+import itertools
+import math
+from pathlib import Path
+
+from vicinal.node._standing.pool import Occasion, RollCall, Terms
+from vicinal.node.protocol import AgentConfig, Say, lockstep
+from vicinal.runner.virtual._standing import VirtualStandingNetwork
+from vicinal.topologies._network_file import parse_network
+
+START = 1_799_172_000  # 2027-01-05T18:00:00Z
+
+
+def ring(members):
+    members = list(members)
+    edges = [list(edge) for edge in itertools.pairwise(members + members[:1] * (len(members) > 2))]
+    return {"nodes": members, "edges": edges}
+
+
+def make_network(environment, mechanism, fallback, members=None, more=None, **decisions):
+    tables = {
+        "environment": environment,
+        "mechanism": {"name": mechanism} if isinstance(mechanism, str) else mechanism,
+        "topology": ring(members or fallback),
+        "decisions": {"interval": 60, **decisions},
+        **({} if fallback is None else {"fallback": fallback}),
+        **(more or {}),
+    }
+    return parse_network(Path("network.toml"), tables)
+
+
+def start(network, inputs, **options):
+    """Start real members on the virtual network. Their first decision applies from ``START``."""
+    pools = {i: network.pool(i, inputs.get(i)) for i in network.graph}
+    return VirtualStandingNetwork(
+        network.config, pools, start=START - 1.1 * network.config.interval, **options
+    )
+
+
+def latest(world):
+    return {i: site.ledger.latest(1)[0] for i, site in world.sites.items()}
+
+
+def decide(network, inputs, limit_of=None, memory=None, later=0):
+    """Run one decision in lockstep among the members in ``inputs``, and return the proposals and verdict."""
+    config, bids = network.config, {}
+    for i, own in inputs.items():
+        pool, fallback = network.pool(i, own), config.fallback_of(i)
+        number = int(START // config.interval) + later
+        past = (lambda n, i=i: limit_of(i, n)) if limit_of else lambda n: (0.0,) * config.size
+        bids[i] = pool.prepare(
+            pool.check_input({}), Occasion(number, fallback, i.encode(), (memory or {}).get(i), past)
+        )
+        if memory is not None:
+            memory[i] = bids[i].memory
+    pooled = add(Terms(config.fallback_of(i)) for i in inputs).sums
+    roll = RollCall(len(inputs), pooled, add(bid.terms for bid in bids.values()))
+    near = {i: tuple(j for j in config.neighbours[i] if j in inputs) for i in sorted(inputs)}
+
+    def play(i):
+        yield Say()  # stands for the roll call, because lockstep needs at least one round
+        return (yield from bids[i].play(AgentConfig(i, "n", near[i], near[i], {}, {}, 0), roll))
+
+    proposals = lockstep.run({i: play(i) for i in near}, near).results
+    verdicts = [bid.judge(roll, add(one.terms for one in proposals.values())) for bid in bids.values()]
+    assert all(verdict == verdicts[0] for verdict in verdicts)
+    for k, amount in enumerate(pooled if not verdicts[0].faults else ()):
+        assert sum(one.steps[k] for one in proposals.values()) <= config.count_steps(amount)
+    return proposals, verdicts[0]
+
+
+def add(terms):
+    sums, maxima = zip(*((one.sums, one.maxima) for one in terms), strict=True)
+    return Terms(tuple(map(math.fsum, zip(*sums, strict=True))), tuple(map(max, zip(*maxima, strict=True))))
