@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._standing import StandingAdapter, check_keys
+from vicinal.interface.errors import invalid, shown
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -29,6 +30,8 @@ class ValuesAdapter(StandingAdapter):
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         check_keys(values, ["value"])
+        if isinstance(values["value"], str | bool | dict):
+            raise invalid("value", f"got {shown(values['value'])}", "a number or an array of numbers")
         spec = self.vary({"environment.values": {member: values["value"]}, "environment.weights": None})
         own = self.environment.build(spec, self.network.graph.subgraph([member]), self.network.folder)[member]
         weights = self.spec.environment.weights

@@ -63,7 +63,7 @@ def test_cars_get_their_energy_by_seven_in_the_cheapest_hours():
 def test_a_scarce_period_costs_the_saving_that_it_offers():
     tariff = {"start": START, "values": [1, 3]}
     network = garage({"a": 12, "b": 0}, periods=2, tariff=tariff, interval=900, guard=10)
-    proposals, _ = decide(network, {"a": car(2, 0.5), "b": car(2, 0.5)}, lambda i, n: (11.0,))
+    proposals, _ = decide(network, dict.fromkeys("ab", car(2, 0.5, measured=START)), lambda i, n: (11.0,))
     assert proposals["a"].price == pytest.approx([(3 - 1) / 4], rel=1e-4)
     assert [proposals[i].payment for i in "ab"] == pytest.approx([-3, 3], rel=1e-3)
 

@@ -185,7 +185,7 @@ def test_a_market_without_competition_falls_back_and_recovers():
             ({"capacity": 1e12}, "lost in rounding"),
         ]:
             world.set_input("a03", update)
-            world.run(1)
+            world.run(2)
             assert all(one.status == "fallback" and reason in one.reason for one in latest(world).values())
         world.set_input("a03", {})
         world.run(1)
