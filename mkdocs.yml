@@ -134,6 +134,7 @@ nav:
       - Deciding from a file: decide.md
       - APEX with your own optimiser: apex-optimiser.md
       - Games over time: dynamic-games.md
+      - In standing networks: standing-mechanisms.md
       - Errata: errata.md
       - Reproducing published figures: reproduce.md
   - How to:

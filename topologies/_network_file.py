@@ -124,7 +124,7 @@ def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = 
         adapter = _create_adapter(path, data, timing, pooled=shares is not None)
         capacities = {} if shares is None else adapter.list_capacities()
         fallback = None if shares is None else _read_fallback(shares, adapter)
-        graph, terms = adapter.network.graph, adapter.describe_terms()
+        graph, terms, step = adapter.network.graph, adapter.describe_terms(), adapter.step
     try:
         config = NetworkConfig(
             name=str(adapter.spec.name),
@@ -135,7 +135,7 @@ def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = 
             interval=timing.interval,
             guard=adapter.network.guard,
             grace=timing.grace or timing.interval / 10,
-            step=adapter.step,
+            step=step,
             resources=tuple(capacities),
             first_decision=timing.first_decision,
         )

@@ -116,7 +116,10 @@ class OwnerPool(Pool):
     def _rename(self, problem: Problem) -> str:
         """Format a problem without the part of its key that locates an agent's entry in a scenario."""
         key = problem.key
-        for table, name in {self._adapter.environment.agent_table: "", **self._adapter.input_keys}.items():
+        for table, name in {
+            self._adapter.environment.agent_table or "": "",
+            **self._adapter.input_keys,
+        }.items():
             if table and (match := re.match(rf"{re.escape(table)}(\.given)?\.[\w-]+", key)):
                 key = (name + key[match.end() :]).lstrip(".") or "input"
         return str(dataclasses.replace(problem, key=key.removeprefix("environment.")))

@@ -117,7 +117,7 @@ class FirstPeriodBid(Bid):
     def _ration(self, roll: RollCall) -> float:
         """Return what this member wants of its fallback share, plus its proportion of the unwanted shares."""
         kept, extra = np.reshape(roll.totals.sums, (2, -1))
-        return self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0))
+        return float(self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0)))
 
     def _settle(
         self, member: str, roll: RollCall, power: float, quotes: Array

@@ -21,6 +21,7 @@ class LinksAdapter(StandingAdapter):
     """An owner's input is its utility of a rate. Fallback shares are amounts of each link's capacity."""
 
     private_keys = ("valuations",)
+    resolution = 1e-7  # the error bound is the square root of a duality gap, so it has half the digits
 
     def check_public(self) -> None:
         self._public = self.build(self.spec)

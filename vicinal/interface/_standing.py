@@ -65,6 +65,7 @@ class StandingAdapter:
         kind_key: the input key that decides which other keys exist. An update that changes it replaces the
             whole input, except for ``common_keys``.
         lottery_rule: the key of the rules that seeds a common lottery. Members draw it for each decision.
+        resolution: the finest step that the verdict supports, as a fraction of the largest capacity.
     """
 
     private_keys: ClassVar[tuple[str, ...]] = ()
@@ -72,6 +73,7 @@ class StandingAdapter:
     kind_key: ClassVar[str] = "family"
     common_keys: ClassVar[tuple[str, ...]] = ()
     lottery_rule: ClassVar[str | None] = None
+    resolution: ClassVar[float] = 0.0
 
     def __init__(self, network: PublicNetwork) -> None:
         self.network, self.spec = network, network.spec
@@ -114,11 +116,16 @@ class StandingAdapter:
     @cached_property
     def step(self) -> float:
         """The granularity of shares; by default the fifth significant digit of the smallest capacity."""
-        if self.network.step is not None:
-            return self.network.step
         capacities = self.list_capacities().values() if self.network.pooled else ()
+        finest, given = self.resolution * max(capacities, default=0.0), self.network.step
+        if given is not None:
+            if given < finest and not math.isclose(given, finest):
+                raise invalid(
+                    "decisions.step", f"got {given:g}", f"at least {finest:g}, which a verdict can resolve"
+                )
+            return given
         smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
-        return float(f"1e{math.floor(math.log10(smallest)) - 4}")
+        return float(f"1e{math.floor(math.log10(max(smallest, 1e6 * finest))) - 4}")
 
     # The private half.
 

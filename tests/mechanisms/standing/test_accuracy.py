@@ -11,6 +11,7 @@ from scipy.optimize import brentq
 
 from tests.mechanisms.standing.support import decide, latest, make_network, start
 from vicinal.interface._standing_bids import run_mechanism
+from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.goods import _standing
 from vicinal.mechanisms.network import _standing_links
 
@@ -220,3 +221,12 @@ def test_each_part_of_a_partition_divides_its_own_fallback_shares(name):
                 assert (decision.status, decision.limit) == ("confirmed", (share, 2 * share))
         world.run(1)
         assert world.peak == (12, 24)
+
+
+def test_the_step_suits_links_of_very_different_sizes():
+    links = {"x": {"capacity": 1, "agents": [*"ab"]}, "y": {"capacity": 1e4, "agents": [*"bcd"]}}
+    arguments = {"kind": "network", "links": links}, "unicast", {"a": 1, "c": 1e4}, "abcd"
+    _, verdict = decide(make_network(*arguments), {i: {"w": 1 + k / 3} for k, i in enumerate("abcd")})
+    assert verdict.faults == ()
+    with pytest.raises(ScenarioError, match=r"decisions\.step: .*at least 0\.001"):
+        make_network(*arguments, step=1e-4)

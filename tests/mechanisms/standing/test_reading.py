@@ -12,7 +12,7 @@ import pytest
 
 from tests.mechanisms.standing.support import START, latest, make_network, start
 from tests.mechanisms.standing.test_horizon import car, garage
-from tests.mechanisms.standing.test_repeated import HUB, LINKS, MARKET, PLAYERS, TYPES
+from tests.mechanisms.standing.test_repeated import HUB, LINKS, MARKET, PLAYERS, ROOT, TYPES
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._standing.pool import InputError
 from vicinal.node.utilities import BoundedUtility, Quadratic
@@ -211,3 +211,14 @@ def test_only_the_private_file_names_code_and_updates_read_no_file(path, monkeyp
                 pool.check_input(update)
     assert opened == []
     assert "never_imported" not in sys.modules
+
+
+def test_the_documented_garage_plans_the_cheap_night(path):
+    public, private = re.findall(
+        r"```toml\n(.*?)```", (ROOT / "docs/standing-mechanisms.md").read_text(), re.S
+    )
+    path.write_text(public)
+    (own := path.with_name("car.toml")).write_text(private)
+    with start(load_network(path), {"a": own, "b": own}) as world:
+        world.run(1)
+        assert sum(latest(world)["a"].result["plan"][20:44]) / 4 == pytest.approx(20, abs=0.05)
