@@ -27,7 +27,7 @@ TRIES = 200
 HOPELESS = 20.0
 _MOST_EDGES = 10_000_000
 
-Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 2 to 262144")]
+Agents = Annotated[int, Field(ge=2, le=1048576, description="a number of agents, 2 to 1048576")]
 # Generators whose cost is quadratic in the number of agents have a smaller maximum size.
 FewAgents = Annotated[int, Field(ge=2, le=4096, description="a number of agents, 2 to 4096")]
 Side = Annotated[int, Field(ge=1, le=256, description="a whole number from 1 to 256")]

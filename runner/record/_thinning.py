@@ -22,7 +22,7 @@ from vicinal.runner.record._columns import Integers, Record, concatenate, select
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-FULL_ROUNDS, FULL_VALUES = 256, 250_000
+FULL_ROUNDS, FULL_VALUES = 256, 200_000
 # The number of final values that each series keeps. Agents may record two more steps after their outcome.
 TAIL = 3
 

@@ -124,7 +124,10 @@ def announce(directory: Path, **content: Any) -> None:
     whole = {"pid": os.getpid(), "host": platform.node(), **content}
     try:
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
-        with complete(path) as temporary, open(os.open(temporary, flags, 0o600), "w") as file:
+        with (
+            complete(path) as temporary,
+            open(os.open(temporary, flags, 0o600), "w", encoding="utf-8") as file,
+        ):
             json.dump(whole, file)
     except OSError as error:
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None

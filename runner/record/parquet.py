@@ -8,6 +8,7 @@ for the columns ``run`` and ``time``.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,7 +20,6 @@ from vicinal.runner.record._scanning import SortedScan, count_rows, read_whole
 
 if TYPE_CHECKING:
     import os
-    from collections.abc import Sequence
 
     from vicinal.runner.record.batch import Batch
 
@@ -45,6 +45,9 @@ PART_ROWS = 50_000
 MERGE_ROWS = 300_000
 # Records with more rows than this are sampled for judging, figures and the page.
 _SAMPLE_ABOVE = 1_000_000
+
+# A dictionary-encoded string column: the distinct strings, and each row's index into them.
+Coded = tuple[Sequence[str], Integers]
 
 
 class ChunkWriter:
