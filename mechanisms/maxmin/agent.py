@@ -5,6 +5,7 @@ of any link by flooding.
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +19,7 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
+    from collections.abc import Collection, Generator, Mapping
 
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
@@ -63,6 +64,17 @@ def maxmin(
     if resume is not None:
         raise ValueError("maxmin takes no snapshots of its own; it is replayed from the start")
     routes = yield from survey(part.agent)
+    return (yield from _play(part, len(routes.agents), routes.diameter, routes.agents, strategy))
+
+
+def _play(
+    part: AgentConfig,
+    agents: int,
+    diameter: int,
+    present: Collection[str] = (),
+    strategy: Strategy | None = None,
+) -> Generator[Say, Heard, MaxminResult]:
+    """Run the mechanism after discovery. Only ``truth = "nash"`` needs ``present``, the ids of all agents."""
     played = claimed(part.private, strategy)
     needs, reports = part.private["needs"], dict[str, tuple[str, ...]]()
     if needs:
@@ -74,22 +86,20 @@ def maxmin(
         if needs and not there:
             reports[part.agent] = ()
         if "coefficients" in part.rules:
-            amount, rounds = yield from fill(
-                part, played if there else {}, len(routes.agents), routes.diameter
-            )
+            amount, rounds = yield from fill(part, played if there else {}, agents, diameter)
         else:
-            amount = yield from _report(part, played if there else {}, routes.diameter)
-            rounds = 1 + routes.diameter
+            amount = yield from _report(part, played if there else {}, diameter)
+            rounds = 1 + diameter
         amount = amount if there else 0.0
     else:
         known = part.private.get("known", {})
-        reports |= {i: tuple(links) for i, links in known.items() if i in routes.agents}
-        amount = yield from _witness(part, reports, routes.diameter)
-        rounds = routes.diameter
+        reports |= {i: tuple(links) for i, links in known.items() if i in present}
+        amount = yield from _witness(part, reports, diameter)
+        rounds = diameter
     got = (amount if needs.keys() <= played.keys() else 0.0,) if needs else ()
     if "idle" in part.private:
         got = (0.0,)
-    return MaxminResult(got, reports, len(routes.agents), routes.diameter, rounds)
+    return MaxminResult(got, reports, agents, diameter, rounds)
 
 
 def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Generator[Say, Heard, float]:
@@ -112,7 +122,7 @@ def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Gene
         accepts_told=accepts,
     )
     every = [link for told in (to.get(part.agent, ()), *heard.direct.values()) for link in told]
-    own = min((holds[link] / every.count(link) for link in set(every)), default=NOTHING)
+    own = min((holds[link] / users for link, users in Counter(every).items()), default=NOTHING)
     (least,) = yield from minimum((own,), diameter)
     return 0.0 if least == NOTHING else least
 

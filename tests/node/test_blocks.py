@@ -67,6 +67,7 @@ GAMES = {
     "flows of one round": ("consensus-flow-tree-31", "stopping.max_rounds=1"),
     "a diameter that is given": (AVERAGE, "mechanism.diameter=5"),
     "an exact sum": ("consensus-tree-path-31", "topology.agents=9"),
+    "maxmin": ("maxmin-links-10",),
     "trimmed averaging": ("consensus-trimmed-12",),
     **{
         f"trading by {response}, rho {rho}": (

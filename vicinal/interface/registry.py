@@ -45,6 +45,7 @@ _TOGETHER: Mapping[str, str] = {
     "goods.agent:allocate": "goods.block",
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
+    "maxmin.agent:maxmin": "maxmin._block",
     "convex.agent:clearing": "convex._block",
     "apex.voting:voting": "apex._block",
 }
