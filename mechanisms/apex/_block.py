@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.agent import ApexResult
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, AgentId
-    from vicinal.node.protocol.block import Block
+    from vicinal.node.protocol.block import Block, _Measure
     from vicinal.node.protocol.numbers import Vector
 
 
@@ -87,7 +87,9 @@ class _Vote:
                 if schedule.at(step, depth - hops) is not None:
                     senders += self._levels[hops]
             says = MemberMessages(self._index, partial(self._message, step, measured))
-            yield BlockMessages("apex", says, senders, _measure=measured.copy if measured and step else None)
+            measure: _Measure = dict if measured is None else measured.copy
+            # The progress display reads the constants of step 0 from the messages.
+            yield BlockMessages("apex", says, senders, _measure=measure if step else None)
         return self._results()
 
     def _message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:

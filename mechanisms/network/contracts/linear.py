@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts import balance, row_sums
 from vicinal.mechanisms.network.contracts._scales import ScaledContract
+from vicinal.mechanisms.network.contracts._summed_table import with_quote
 from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, Share, Table, Tables
 from vicinal.mechanisms.network.contracts.links import GUARD
 from vicinal.mechanisms.network.contracts.row_sums import RowSums, SeenRows
@@ -217,7 +218,7 @@ class LinearContract(ScaledContract):
         """
         quotes: dict[str, tuple[float, ...]] = {}
         for name, row in self.rows.items():
-            changed = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
+            changed = with_quote(tables[name], self.me, (y, *tables[name][self.me][1:]))
             if not row.charges(self.me):
                 quotes[name] = (y, 0.0)
                 continue

@@ -11,10 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.network.contracts._summed_table import SummedTable
 from vicinal.mechanisms.network.contracts.contract import FREE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from vicinal.mechanisms.network.contracts.contract import Quote, Table
     from vicinal.mechanisms.network.contracts.links import LinkConstraint
@@ -69,58 +70,12 @@ Seen = Mapping[str, "Table | LinkSums"]
 
 def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
     """Compute a link's total load, total price and other sums from the quotes of all its users."""
-    parts = table.parts if isinstance(table, _SummedTable) else _columns(link, table)
+    parts = table.parts if isinstance(table, SummedTable) else _columns(link, table)
     return of_parts(link, table[me], terms(link, me, table[me]), parts)
 
 
 def _columns(link: LinkConstraint, table: Table) -> list[tuple[float, ...]]:
     return list(zip(*[terms(link, j, table[j]) for j in link.members], strict=True))
-
-
-class _SummedTable(Mapping[str, "Quote"]):
-    """A link's quotes with their exact totals. Reading the totals or replacing a quote takes constant time.
-
-    Attributes:
-        parts: for each of ``terms``, a few numbers whose exact sum is the total over all members.
-    """
-
-    def __init__(
-        self, link: LinkConstraint, table: Table, changes: Table, parts: list[tuple[float, ...]]
-    ) -> None:
-        self._link, self._table, self._changes, self.parts = link, table, changes, parts
-
-    @classmethod
-    def of(cls, link: LinkConstraint, table: Table) -> Table:
-        """Return the table with its totals, or unchanged if a total is not finite."""
-        parts = []
-        for column in _columns(link, table):
-            negated: list[float] = []
-            while remainder := math.fsum((*column, *negated)):
-                if not math.isfinite(remainder):
-                    return table
-                negated.append(-remainder)
-            parts.append(tuple(-value for value in negated))
-        return cls(link, table, {}, parts)
-
-    def replaced(self, agent: AgentId, quote: Quote) -> _SummedTable:
-        """Return a copy in which ``agent`` sends ``quote``."""
-        before, after = terms(self._link, agent, self[agent]), terms(self._link, agent, quote)
-        parts = [(*part, -old, new) for part, old, new in zip(self.parts, before, after, strict=True)]
-        return _SummedTable(self._link, self._table, {**self._changes, agent: quote}, parts)
-
-    def __getitem__(self, agent: AgentId) -> Quote:
-        return self._changes.get(agent) or self._table[agent]
-
-    def __iter__(self) -> Iterator[AgentId]:
-        return iter(self._table)
-
-    def __len__(self) -> int:
-        return len(self._table)
-
-
-def _with_quote(table: Table, agent: AgentId, quote: Quote) -> Table:
-    """Return a copy of a table in which ``agent`` sends ``quote``."""
-    return table.replaced(agent, quote) if isinstance(table, _SummedTable) else {**table, agent: quote}
 
 
 def of_parts(

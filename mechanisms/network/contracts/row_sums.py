@@ -11,6 +11,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.network.contracts._summed_table import SummedTable
+
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -83,5 +85,7 @@ SeenRows = Mapping[str, "Table | RowSums"]
 
 def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:
     """Compute a constraint's total load, total price and other sums from the quotes of all its agents."""
+    if isinstance(table, SummedTable):
+        return RowSums(table[me], terms(row, me, table[me], more), table.parts)
     columns = list(zip(*(terms(row, j, table[j], more) for j in row.carriers), strict=True))
     return RowSums(table[me], terms(row, me, table[me], more), columns)

@@ -13,13 +13,15 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.network.contracts import link_sums, row_sums
+from vicinal.mechanisms.network.contracts._summed_table import SummedTable, with_quote
 from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.contracts.link_sums import _SummedTable, _with_quote
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.prices.scan import payoffs
 
@@ -59,14 +61,15 @@ class BestResponse:
 
 
 def _with_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> Tables:
-    """Add up the quotes on each unicast link once, instead of for every agent and every deviation."""
-    links = {
-        name: link
-        for c in contracts.values()
-        if isinstance(c, UnicastContract)
-        for name, link in c.links.items()
-    }
-    return {**tables, **{name: _SummedTable.of(link, tables[name]) for name, link in links.items()}}
+    """Add up the quotes on each link or row once, instead of for every agent and every deviation."""
+    terms: dict[str, partial[tuple[float, ...]]] = {}
+    for c in contracts.values():
+        if isinstance(c, UnicastContract):
+            terms |= {name: partial(link_sums.terms, link) for name, link in c.links.items()}
+        elif isinstance(c, LinearContract):
+            more = c.balance == "everywhere"
+            terms |= {name: partial(row_sums.terms, row, more=more) for name, row in c.rows.items()}
+    return {**tables, **{name: SummedTable.of(each, tables[name]) for name, each in terms.items()}}
 
 
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
@@ -89,7 +92,7 @@ def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quote
     given, the agent sends those instead of its current ones.
     """
     if quotes is not None:
-        tables = {name: _with_quote(tables[name], contract.me, quote) for name, quote in quotes.items()}
+        tables = {name: with_quote(tables[name], contract.me, quote) for name, quote in quotes.items()}
     share = contract.share(tables, factor_of(contract, tables, rest))
     return contract.valuation.value(share.allocation) - share.tax
 
@@ -104,7 +107,7 @@ def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
 def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
     """Return the quotes that maximise the agent's payoff if its demand is fixed at y."""
     changed = {
-        name: _with_quote(tables[name], contract.me, (y, *tables[name][contract.me][1:]))
+        name: with_quote(tables[name], contract.me, (y, *tables[name][contract.me][1:]))
         for name in contract.channels
     }
     return contract.reply(y, changed, factor_of(contract, changed, rest))

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.network.contracts._summed_table import with_quote
 from vicinal.mechanisms.network.contracts.linear import (
     DOWN_LAST,
     DOWN_NEXT,
@@ -20,10 +21,11 @@ from vicinal.mechanisms.network.contracts.linear import (
     LinearContract,
     neighbours,
 )
-from vicinal.mechanisms.network.contracts.link_sums import _with_quote, of_table
+from vicinal.mechanisms.network.contracts.link_sums import of_table
 from vicinal.mechanisms.network.contracts.links import GUARD
 from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
-from vicinal.mechanisms.network.contracts.unicast import P, UnicastContract, Y
+from vicinal.mechanisms.network.contracts.row_sums import LOAD, PRICE
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract, Y
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -64,7 +66,7 @@ def _unicast(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vecto
     links: list[tuple[float, float, float, float, bool]] = []
     back = 0.0
     for name, link in c.links.items():
-        sums = of_table(link, c.me, _with_quote(tables[name], c.me, (0.0, 0.0, 0.0)))
+        sums = of_table(link, c.me, with_quote(tables[name], c.me, (0.0, 0.0, 0.0)))
         load, others = sums.theirs, len(link.members) - 1
         mean = sums.prices / others if link.contested else 0.0
         links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0 or link.corners))
@@ -142,19 +144,17 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
     rows: list[tuple[float, float, float, float, float, float]] = []
     back = 0.0
     for name, row in c.rows.items():
-        table = tables[name]
-        without = {j: quote[Y] for j, quote in table.items()} | {c.me: 0.0}
+        sums = c.sums(name, {name: with_quote(tables[name], c.me, (0.0, 0.0))})
         # Compute the load per unit of this agent's demand. Agents that share a public good get their mean
         # demand, so for them this is the sum of their coefficients divided by their number.
-        share = next(a / len(on) for a, on in row.reduced if c.me in on)
+        share = row.weights[c.me]
         own = row.coefficients[c.me] if row.charges(c.me) else 0.0
         mean = 0.0
         if own:
-            others = [j for j in row.coefficients if j != c.me]
-            mean = math.fsum(table[j][P] for j in others) / len(others)
+            mean = sums.others(PRICE) / (len(row.coefficients) - 1)
             if c.balance != "weak":
-                back += c.back(name, table)
-        rows.append((row.capacity, row.base, row.load(without), share, own, mean))
+                back += c.back(name, sums)
+        rows.append((row.capacity, row.base, sums.others(LOAD), share, own, mean))
     theta, size, peers, net = 0.5 * c.lowest, 1, 0.0, 0.0
     if c.group is not None:
         table, size = tables[c.group.name], len(c.group.members)

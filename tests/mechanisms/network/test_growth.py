@@ -1,12 +1,15 @@
 """Test the shortcuts that keep crowded links cheap, and the safeguard against oscillating prices."""
 
+from functools import partial
+
 import networkx as nx
 import numpy as np
 import pytest
 
 import vicinal
 from vicinal.interface.registry import protocol_of
-from vicinal.mechanisms.network.contracts.link_sums import _SummedTable, _with_quote, of_table
+from vicinal.mechanisms.network.contracts._summed_table import SummedTable, with_quote
+from vicinal.mechanisms.network.contracts.link_sums import of_table, terms
 from vicinal.mechanisms.network.contracts.links import LinkConstraint
 from vicinal.mechanisms.network.prices.row_price import Dynamics, RowPrice
 from vicinal.node.protocol import lockstep
@@ -23,10 +26,10 @@ def test_stored_totals_equal_a_fresh_sum_after_quotes_are_replaced(seed):
 
     link = LinkConstraint("l", 3.0, {i: rng.uniform(0.1, 9.0) for i in "abcd"}, corners=bool(seed % 2))
     plain = {i: quote() for i in link.members}
-    summed = _SummedTable.of(link, plain)
+    summed = SummedTable.of(partial(terms, link), plain)
     for agent in "abacd":
         plain = {**plain, agent: quote()}
-        summed = _with_quote(summed, agent, plain[agent])
+        summed = with_quote(summed, agent, plain[agent])
         assert dict(summed) == plain
         assert [of_table(link, i, summed) for i in plain] == [of_table(link, i, plain) for i in plain]
 
