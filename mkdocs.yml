@@ -134,7 +134,6 @@ nav:
       - Deciding from a file: decide.md
       - APEX with your own optimiser: apex-optimiser.md
       - Games over time: dynamic-games.md
-      - In standing networks: standing-mechanisms.md
       - Errata: errata.md
       - Reproducing published figures: reproduce.md
   - How to:
@@ -162,6 +161,7 @@ nav:
   - Standing networks:
       - Run a standing network: standing.md
       - Guarantees of standing networks: standing-guarantees.md
+      - Mechanisms in standing networks: standing-mechanisms.md
       - Connect Home Assistant: home-assistant.md
   - Analyse:
       - Check a recorded run: check.md

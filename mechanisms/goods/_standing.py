@@ -147,17 +147,29 @@ class _GoodsBid(Bid):
         self._linear, self._slope = utility.curvature[0] == 0.0, utility.gradient(self._low)
         # The demand at price 0 may be infinite. Any amount above the capacity shows that the good is scarce.
         self._wanted = np.minimum(utility.demand(np.zeros(utility.goods)), np.add(rules["capacities"], step))
-        self.terms = Terms(tuple(self._wanted.tolist()))
+        # The largest change of demand per unit of price, leaving out the jumps of linear utilities.
+        self._response = 1.0 / np.where(self._linear, np.inf, utility.curvature[0])
+        self.terms = Terms(
+            (*self._wanted.tolist(), *self._response.tolist()),
+            (float(self._linear.any()), *self._slope.tolist()),
+        )
         self.fingerprint = take_fingerprint(rules, private, occasion.fallback, step)
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        scarce = np.greater(roll.totals.sums, roll.pool)
+        wanted, response = np.reshape(roll.totals.sums, (2, -1))
+        linear, *highest_price = roll.totals.maxima
+        scarce = wanted > roll.pool
         share, price, converged = self._wanted, np.zeros(len(scarce)), True
         if scarce.any():
             rules = {**self._rules, "capacities": list(roll.pool)}
             result = yield from run_mechanism(config, self._occasion.number, rules, self._private)
             share = np.where(scarce, np.clip(result.allocation, self._low, self._high), share)
-            agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
+            # The members' prices differ in the last digits. Dropping those saves a convergecast, unless
+            # some demand is sensitive to them.
+            if linear or (1e-9 * response * highest_price > self._step).any():
+                agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
+            else:
+                agreed = np.array([max(0.0, float(f"{own:.12g}")) for own in result.price])
             price, converged = np.where(scarce, agreed, 0.0), result.satisfied
         payment = float(price @ (share - self._occasion.fallback)) + 0.0
         demand, distance = self._measure(share, price)
@@ -166,16 +178,19 @@ class _GoodsBid(Bid):
             price=tuple(price.tolist()),
             payment=payment,
             terms=Terms(
-                (payment, *demand.tolist(), *distance.tolist()), (float(not converged), *price.tolist())
+                (payment, *demand.tolist(), *distance.tolist()),
+                (float(not converged), *price.tolist(), *(-price).tolist()),
             ),
             result={"allocation": share.tolist()},
         )
 
     def judge(self, roll: RollCall, totals: Terms) -> Verdict:
         demand, distance = np.reshape(totals.sums[1:], (2, -1))
+        highest, negated = np.reshape(totals.maxima[1:], (2, -1))
+        disagreement = 2 * (highest + negated) * roll.totals.sums[len(demand) :]
         excess = demand - roll.pool
-        unbalanced = np.where(np.greater(totals.maxima[1:], 0.0), np.abs(excess), np.maximum(excess, 0.0))
-        error = float((distance + unbalanced).max())
+        unbalanced = np.where(highest > 0.0, np.abs(excess), np.maximum(excess, 0.0))
+        error = float((distance + unbalanced + disagreement).max())
         return judge_accuracy(
             error, totals.sums[0], roll.members * self._step, converged=not totals.maxima[0]
         )
@@ -207,6 +222,6 @@ class _GoodsBid(Bid):
         rounding = 4 * sys.float_info.epsilon
         surplus, noise = utility.gradient(demand) - price, rounding * price
         slopes = np.array([surplus + noise, surplus - noise])
-        moves = slopes / np.where(self._linear, np.inf, utility.curvature[0])
+        moves = slopes * self._response
         inexact = np.abs(np.clip(moves, self._low - demand, high - demand)).max(axis=0)
         return demand, np.abs(share - demand) + 2 * (inexact + rounding * demand)

@@ -230,3 +230,16 @@ def test_the_step_suits_links_of_very_different_sizes():
     assert verdict.faults == ()
     with pytest.raises(ScenarioError, match=r"decisions\.step: .*at least 0\.001"):
         make_network(*arguments, step=1e-4)
+
+
+def test_best_responses_to_different_prices_are_rejected(monkeypatch):
+    def disagree(config, *arguments):
+        result = yield from run_mechanism(config, *arguments)
+        share = {"a": 4.0, "b": 6.0}[config.agent]
+        return replace(result, allocation=(share,), price=(9 - share,))
+
+    monkeypatch.setattr(_standing, "run_mechanism", disagree)
+    network = make_network({"capacities": [10]}, "summary", {"a": 5, "b": 5})
+    _, verdict = decide(network, {i: {"theta": -0.5, "sigma": 9} for i in "ab"})
+    assert verdict.faults
+    assert verdict.figures["error"] >= 2
