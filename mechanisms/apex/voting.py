@@ -134,7 +134,7 @@ class Vote:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
         rules, purse = self.part.rules, self._purse
         build, had = _result_builder(rules, tree, summed), math.fsum(purse.utilities)
-        totals = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
+        totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
         bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
         (found,) = certify(
             totals, bids, reported, true, [had], self._terms, self._beta, revised=is_revised(rules)
