@@ -34,7 +34,7 @@ def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     if not closed or any(tree.agents != len(configs) for tree, _ in joined.values()):
         return (yield from one_by_one({i: _play(configs[i], *joined[i]) for i in configs}, hears))
     whole = WholeTree({i: tree for i, (tree, _) in joined.items()})
-    searches = {i: _PriceSearch(*joined[i], config.private["rule"]) for i, config in configs.items()}
+    searches = {i: _PriceSearch(tree, task, configs[i].private["rule"]) for i, (tree, task) in joined.items()}
     reply: Reply | FloatingPointError | None = None
     while True:
         with _reproducible():
@@ -48,5 +48,7 @@ def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
             reply = yield from whole.run_wave(waves, records)
         except FloatingPointError as error:
             reply = error
-    endings = {i: _conclude(configs[i], *joined[i], *search.result()) for i, search in searches.items()}
+    endings = {
+        i: _conclude(configs[i], tree, task, *searches[i].result()) for i, (tree, task) in joined.items()
+    }
     return (yield from one_by_one(endings, hears))

@@ -101,7 +101,7 @@ class _InteriorPoint:
     def _load_change(self, solution: Array) -> Array:
         """Return the change of this agent's load in each shared row, for each column of ``solution``."""
         program = self.task.program
-        change = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
+        change: Array = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
         return change.reshape(-1, *solution.shape[1:])
 
     def _reaction(self, move: Array) -> Array:
