@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pydantic import Field, ValidationError
+from pydantic import BaseModel, Field, ValidationError
 
 from vicinal.interface import plugins
 from vicinal.interface._standing import PRIVATE, PublicNetwork, StandingAdapter, check_keys
@@ -42,8 +42,10 @@ _REFUSED = {
 }
 
 
-class _Decisions(Section):
-    """The ``[decisions]`` table."""
+class _Decisions(BaseModel):
+    """The ``[decisions]`` table. It is as strict as a scenario's sections, but is not one of them."""
+
+    model_config = Section.model_config
 
     interval: float = Field(gt=0, description="the seconds between two decisions, a number > 0")
     guard: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
