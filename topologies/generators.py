@@ -62,7 +62,7 @@ class BinaryTree(DeterministicGenerator):
     agents: Agents
 
     def draw(self, seed: int) -> nx.Graph:
-        return nx.full_rary_tree(2, self.agents)
+        return _full_tree(2, self.agents)
 
 
 class Tree(DeterministicGenerator):
@@ -73,7 +73,7 @@ class Tree(DeterministicGenerator):
     branching: int = Field(ge=1, description="a whole number >= 1")
 
     def draw(self, seed: int) -> nx.Graph:
-        return nx.full_rary_tree(self.branching, self.agents)
+        return _full_tree(self.branching, self.agents)
 
 
 class RandomTree(GraphGenerator):
@@ -251,6 +251,11 @@ def agent_ids(n: int) -> list[str]:
     """Return the ids ``a00``, ``a01``, ..., padded so that string order equals numeric order."""
     width = max(2, len(str(n - 1)))
     return [f"a{k:0{width}d}" for k in range(n)]
+
+
+def _full_tree(branching: int, agents: int) -> nx.Graph:
+    """Return the same graph as ``networkx.full_rary_tree``, which takes quadratic time."""
+    return nx.from_edgelist(((k - 1) // branching, k) for k in range(1, agents))
 
 
 def _connected(draw: Callable[[int], nx.Graph], seed: int, key: str, value: Any) -> nx.Graph:
