@@ -1,5 +1,6 @@
 """Thinning, merging and sampling of long records. The thresholds are lowered, so that short runs are long."""
 
+import hashlib
 import random
 import tracemalloc
 from collections import defaultdict
@@ -103,11 +104,17 @@ def test_every_execution_mode_keeps_the_same_rounds(tmp_path, mode):
     assert result.numbers == expected.numbers
 
 
-def test_judging_a_sampled_record_still_reads_every_round(tmp_path, monkeypatch):
+def test_the_judge_and_the_page_read_every_round_of_a_sampled_record(tmp_path, monkeypatch):
+    def save_page(name):
+        assert main(["page", str(tmp_path / "sampled"), "--save", str(tmp_path / name)]) == 0
+        return hashlib.sha256((tmp_path / name).read_bytes()).digest()
+
     sampled, _ = play(CONSENSUS, tmp_path / "sampled", "record.every=1")
+    page = save_page("sampled.html")
     monkeypatch.setattr(parquet, "_SAMPLE_ABOVE", 10**9)
     whole, _ = play(CONSENSUS, tmp_path / "whole", "record.every=1")
     assert sampled.numbers == whole.numbers
+    assert page == save_page("whole.html")
 
 
 @pytest.mark.parametrize(

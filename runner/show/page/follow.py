@@ -202,13 +202,17 @@ class Follower:
 
         For a finished run, omit the rounds after the one that produced the outcome.
         """
+        pieces = found._scan()
         if self.result is not None and self.outcome is not None:
-            family = self.scene.loaded.family
+            family, outcome = self.scene.loaded.family, self.outcome
+            pieces = (family.counted(piece, family.upgraded(outcome)) for piece in pieces)
             found = family.counted(found, family.upgraded(self.outcome))
             self.links = words.links(self.result, found, self.scene.loaded.game())
             if not len(found):
                 self._load_end(frames, self.result)
-        frames.load(found)
+        # The chunks of a live run may be merged at any moment, so only a finished record is read again.
+        for piece in [found] if self.outcome is None else pieces:
+            frames.load(piece)
         if self.result is not None:
             frames.finish(self.result.rounds - 1, _final_values(self.result))
 
