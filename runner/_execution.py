@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
     from vicinal.broker.transport import Address
     from vicinal.runner.api import Options
+    from vicinal.runner.record.parquet import Record
     from vicinal.topologies import LoadedScenario
 
 
@@ -52,6 +53,7 @@ async def _play_here(
     """Run the agents in a thread of this process, so that the main thread still handles signals."""
     parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
     record_in = run_dir if loaded.spec.record.every else None
+    merged: list[Record] = []
     play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
     if lockstep:
         from vicinal.runner.virtual.lockstep import run_stepped
@@ -63,6 +65,7 @@ async def _play_here(
             chosen.watch,
             stopped=stop.is_set,
             thin=loaded._thins_record,
+            _merged=merged.append,
             warn=chosen.warn,
         )
     else:
@@ -92,7 +95,9 @@ async def _play_here(
         playing.exception()
         raise
     mode = "lockstep" if lockstep else "virtual"
-    return RunReports(run_id, mode, reports, seconds, None, str(run_dir), roll)
+    return RunReports(
+        run_id, mode, reports, seconds, None, str(run_dir), roll, _record=next(iter(merged), None)
+    )
 
 
 async def _play(

@@ -295,7 +295,11 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         accounts.write(run_dir, ended.reports)
     except OSError as error:
         chosen.warn(f"the agents' reports could not be saved: {error}")
-    recorded = _close_record(loaded, run_dir, chosen.warn) if loaded.spec.record.every else None
+    recorded = ended._record
+    if recorded is None and loaded.spec.record.every:
+        recorded = _close_record(loaded, run_dir, chosen.warn)
+    if recorded is not None and recorded.thinned_from is not None and loaded._thins_record:
+        chosen.warn(_thinning.describe(recorded.thinned_from))
     try:
         result = judge(loaded, ended, recorded, foreseen=foreseen)
     except Exception as error:  # record why the run has no result, then raise again
@@ -334,13 +338,10 @@ def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.
         thinned = False
         warn(f"{error}; the record remains in its chunks")
     try:
-        record = parquet.read(run_dir) if whole or thinned else parquet._read_sample(run_dir)
+        return parquet.read(run_dir) if whole or thinned else parquet._read_sample(run_dir)
     except OSError as error:
         warn(str(error))
         return None
-    if thinned and record.thinned_from is not None:
-        warn(_thinning.describe(record.thinned_from))
-    return record
 
 
 def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:

@@ -13,6 +13,7 @@ from vicinal.runner.judge.components import Component, MembershipLog, common, co
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.runner.record.parquet import Record
     from vicinal.topologies import LoadedScenario
 
 
@@ -38,6 +39,8 @@ class RunReports:
     launched_at: float | None = None
     run_dir: str | None = None
     roll: MembershipLog = field(default_factory=MembershipLog)
+    # The contents of telemetry.parquet, if they are still in memory.
+    _record: Record | None = field(default=None, repr=False, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -76,6 +76,8 @@ class LockstepRecorder:
         thin: whether the record will be thinned. If so, a vectorised block is not asked for the rounds that
             thinning would drop.
         warn: called if the record cannot be written. The run then continues unrecorded.
+    Attributes:
+        merged: the whole record, if ``close`` wrote it as one file instead of in chunks.
     """
 
     def __init__(
@@ -90,6 +92,7 @@ class LockstepRecorder:
         self._indices = array("q", range(len(self._ids)))
         self._same_period = len({agent.every for agent in self._agents}) == 1
         self._thin, self._warn = thin, warn
+        self.merged: Record | None = None
         self._writer: ChunkWriter | None = None
         self._buffers: dict[Names, _Buffer] = {}
         self._buffered, self._flushed_at = 0, time.monotonic()
@@ -233,6 +236,7 @@ class LockstepRecorder:
                     record = sort_rows(record)
                     record = _thinning.thin([record])
                     self._writer._write_merged(record)
+                    self.merged = record
                 else:
                     self._writer._write_record(record)
             except RecordError as error:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol import Say
     from vicinal.node.protocol.block import BlockMessages
+    from vicinal.runner.record.parquet import Record
     from vicinal.runner.virtual.world import ProtocolOf
 
 # Progress is reported every REPORT_EVERY seconds. To keep a slow display from delaying the run, the interval
@@ -84,6 +85,7 @@ def run_stepped(
     stopped: Callable[[], bool] = lambda: False,
     thin: bool = False,
     warn: Callable[[str], None] = _log.warning,
+    _merged: Callable[[Record], None] = lambda record: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Run the agents of a scenario in lockstep.
 
@@ -95,6 +97,7 @@ def run_stepped(
         stopped: polled in every round; True interrupts the run.
         thin: whether the record may omit the rounds that ``record.thin`` drops.
         warn: called if the record cannot be written. The run then continues unrecorded.
+        _merged: called with the record if it was written as one file, which saves reading it back.
     Returns:
         Each agent's final report, and the elapsed seconds.
     Raises:
@@ -132,6 +135,8 @@ def run_stepped(
         ended = _play(parts, protocol, observe, Interrupted)
     finally:
         recorder.close()
+    if recorder.merged is not None:
+        _merged(recorder.merged)
     seconds = time.monotonic() - began
     return {name: _account(part, ended, private[name]) for name, part in parts.items()}, seconds
 
