@@ -110,6 +110,9 @@ class OwnerTopics:
             self._connection.publish(self._topics.decision, messages.encode(data))
         else:
             self._retain(self._topics.decision, data)
+        if self._online:
+            # On NATS, a client that subscribes while a retained message is being stored never receives it.
+            self._connection.publish(self._topics.availability, ONLINE, retain=True)
 
     def publish_schedule(self, schedule: Schedule) -> None:
         """Publish a schedule, and from now on its limit whenever that changes."""

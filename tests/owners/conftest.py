@@ -159,9 +159,24 @@ class Garage:
         process = await self.start("mosquitto_pub", *self._client(owner, topic), "-m", text, *more)
         return await process.wait()
 
-    async def subscribe(self, owner, topic, parse=json.loads):
-        """Return the feed of a topic's messages, received with mosquitto_sub."""
-        return (await self.start("mosquitto_sub", *self._client(owner, topic), parse=parse)).feed
+    async def subscribe(self, owner, topic, parse=json.loads, *, wait=True):
+        """Return the feed of a topic's messages, received with mosquitto_sub.
+
+        ``wait`` waits until the owner's agent is seen online, which proves that the subscription is active.
+        """
+        feed = Feed()
+
+        def receive(line):
+            name, _, payload = line.partition(" ")
+            if name == f"garage/{topic}":
+                feed.add(parse(payload))
+            return line
+
+        words = *self._client(owner, topic), "-t", f"garage/{owner}/availability", "-v"
+        process = await self.start("mosquitto_sub", *words, parse=receive)
+        if wait:
+            await process.feed.until("availability online")
+        return feed
 
     def _client(self, owner, topic):
         login = tomllib.loads((self.folder / "logins" / f"{owner}.owner.login").read_text())

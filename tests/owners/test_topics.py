@@ -60,13 +60,14 @@ async def test_a_device_on_the_home_broker_must_acknowledge_before_its_member_vo
         home_ca=home.folder / "ca.pem",
     )
     b, _ = [await garage.join(member) for member in "bc"]
-    leaked = await garage.subscribe("a", "a/schedule")
+    leaked = await garage.subscribe("a", "a/schedule", wait=False)
     await home.publish("a", "a/input/set", '{"tag": "home"}')
     await garage.publish("a", "a/input/set", '{"tag": "shared"}')
-    await (await home.subscribe("a", "a/problems")).until("has not acknowledged")
+    await a.feed.until(lambda _: "device" in a.problems)
     await b.feed.until(confirmed(members=2, share=4.5))
     assert not any(map(confirmed(), a.feed.items))
 
+    await (await home.subscribe("a", "a/problems")).until("has not acknowledged")
     schedules = await home.subscribe("a", "a/schedule")
     while not any(map(confirmed(members=3, limit=5, tag="home"), a.feed.items)):
         await schedules.until()
