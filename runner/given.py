@@ -5,6 +5,7 @@ from __future__ import annotations
 import os.path
 import re
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
@@ -12,7 +13,6 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Sequence
-    from pathlib import Path
 
     from vicinal.topologies import LoadedScenario
 
@@ -55,7 +55,22 @@ def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = N
     try:
         return load_scenario(source, overrides, seed)
     except ScenarioError as error:
+        if _is_network_file(source):
+            raise UserError(
+                f"{source}: has [decisions], so it is a standing network and not a scenario; study it with "
+                "vicinal run --inputs TABLE --virtual, or set it up with vicinal network init"
+            ) from None
         raise UserError(str(error)) from None
+
+
+def _is_network_file(source: str | Path) -> bool:
+    from vicinal.topologies import ScenarioError
+    from vicinal.topologies.scenario import read
+
+    try:
+        return os.path.isfile(source) and "decisions" in read(Path(source))[1]
+    except ScenarioError:
+        return False
 
 
 def seeds_of(text: str) -> range:

@@ -9,7 +9,7 @@ from vicinal.interface._standing_custom import CustomAdapter
 from vicinal.interface.errors import invalid, listed, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from vicinal.interface.game import PrivateInput
     from vicinal.node._standing.pool import Vector
@@ -25,11 +25,18 @@ class ScoresAdapter(StandingAdapter):
     def check_public(self) -> None:
         self._placeholders = self.build(self.spec)
 
+    def name_allocation(self, member: str) -> Sequence[str]:
+        names = self._name_scores(member)
+        return [*names, "alone"] if "sides" in self._placeholders[member] else names
+
+    def _name_scores(self, member: str) -> Sequence[str]:
+        public = self._placeholders[member]
+        return list(public["sides"][member in public["sides"][0]] if "sides" in public else public["names"])
+
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         public = self._placeholders[member]
         check_keys(values, ["scores"], ["alone"] if "sides" in public else [])
-        names = public["sides"][member in public["sides"][0]] if "sides" in public else public["names"]
-        scores = values["scores"]
+        names, scores = self._name_scores(member), values["scores"]
         if isinstance(scores, dict):
             check_keys(scores, names, within="scores")
             scores = [scores[name] for name in names]

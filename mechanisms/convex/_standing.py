@@ -15,7 +15,7 @@ from vicinal.mechanisms.convex._validation import Table, check_device
 from vicinal.node.consensus.spanning_tree import LARGEST
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Mapping, Sequence
 
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput
@@ -32,6 +32,7 @@ class HorizonAdapter(StandingAdapter):
     private_keys = ("agents",)
     kind_key = "device"
     common_keys = ("tariff",)
+    time_keys = _TIMES["vehicle"]
 
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
@@ -83,6 +84,9 @@ class HorizonAdapter(StandingAdapter):
 
     def list_resources(self, member: str) -> Collection[str]:
         return list(self._public[member]["coefficients"])
+
+    def name_allocation(self, member: str) -> Sequence[str]:
+        return ("first period",)
 
     def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         return {"function": str(values["function"])} if "function" in values else {}

@@ -34,6 +34,13 @@ class Totals:
     due: float = 0.0
     pending: float = 0.0
 
+    def add(self, decision: Decision) -> None:
+        """Count a decision and its payment."""
+        setattr(self, decision.status, getattr(self, decision.status) + 1)
+        self.due += decision.due
+        if decision.status == "unconfirmed":
+            self.pending += decision.payment or 0.0
+
 
 @dataclass
 class Comparison:
@@ -113,17 +120,23 @@ class Statement:
             entries = dict(group)
             self.comparison.add_interval(entries)
             for member, decision in entries.items():
-                totals = self.totals[member]
-                setattr(totals, decision.status, getattr(totals, decision.status) + 1)
-                totals.due += decision.due
-                if decision.status == "unconfirmed":
-                    totals.pending += decision.payment or 0.0
+                self.totals[member].add(decision)
                 yield member, decision
+
+
+def find_ledgers(path: Path) -> list[Path]:
+    """Return the ledger of a state folder, or those of the state folders in a folder such as a study's."""
+    if os.path.isfile(path / LEDGER):
+        return [path / LEDGER]
+    try:
+        return [folder / LEDGER for folder in sorted(path.iterdir()) if os.path.isfile(folder / LEDGER)]
+    except OSError:
+        return []
 
 
 @contextlib.contextmanager
 def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
-    """Open state folders or ledger files for reading.
+    """Open ledger files, state folders or folders of state folders for reading.
 
     Raises:
         UserError: if one cannot be read, or they do not belong to different members of one network.
@@ -131,8 +144,8 @@ def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
     with contextlib.ExitStack() as stack:
         ledgers: list[Ledger] = []
         try:
-            for path in paths:
-                ledger = Ledger.read(path if os.path.isfile(path) else path / LEDGER)
+            for path in itertools.chain.from_iterable(map(_expand, paths)):
+                ledger = Ledger.read(path)
                 stack.callback(ledger.close)
                 for key in ("network", "interval", "resources"):
                     if ledgers and (own := getattr(ledger, key)) != (first := getattr(ledgers[0], key)):
@@ -143,6 +156,12 @@ def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
             yield ledgers
         except LedgerError as error:
             raise UserError(str(error)) from None
+
+
+def _expand(path: Path) -> list[Path]:
+    if os.path.isfile(path):
+        return [path]
+    return find_ledgers(path) or [path / LEDGER]  # opening the missing file reports the cause
 
 
 def _number(entry: tuple[str, Decision]) -> int:

@@ -35,6 +35,7 @@ EXAMPLES = """examples:
   vicinal run binary-tree-31 --virtual --seed 7             # one process, virtual time
   vicinal run star-9 --set stopping.tolerance=1e-9 --json
   vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
+  vicinal run garage.toml --inputs day.csv --virtual        # study a standing network
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
 # To start faster, a run with at most this many agents forks their processes before validation has finished.
@@ -83,6 +84,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--virtual", action="store_true", help="run in one process, on a simulated network in virtual time"
     )
     parser.add_argument(
+        "--inputs",
+        type=Path,
+        metavar="TABLE",
+        help="with --virtual: study a standing network over this table of times, agents and inputs",
+    )
+    parser.add_argument(
         "--lockstep",
         action="store_true",
         help="run in one process without a network (fastest for many agents)",
@@ -106,6 +113,10 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if a scenario or option is invalid.
         RunFailed: if a run does not finish.
     """
+    if getattr(arguments, "inputs", None) is not None and not arguments.more:
+        from vicinal.runner.commands._standing import study
+
+        return study.main(arguments)
     if not (arguments.virtual or arguments.lockstep):
         require_processes()
     if arguments.page:

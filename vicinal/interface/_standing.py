@@ -64,6 +64,7 @@ class StandingAdapter:
         input_keys: a scenario's table of agents -> the input key that stands for an entry of it.
         kind_key: the input key that decides which other keys exist. An update that changes it replaces the
             whole input, except for ``common_keys``.
+        time_keys: the input keys whose values are times.
         lottery_rule: the key of the rules that seeds a common lottery. Members draw it for each decision.
         resolution: the finest step that the verdict supports, as a fraction of the largest capacity.
     """
@@ -72,6 +73,7 @@ class StandingAdapter:
     input_keys: ClassVar[Mapping[str, str]] = {}
     kind_key: ClassVar[str] = "family"
     common_keys: ClassVar[tuple[str, ...]] = ()
+    time_keys: ClassVar[tuple[str, ...]] = ()
     lottery_rule: ClassVar[str | None] = None
     resolution: ClassVar[float] = 0.0
 
@@ -109,6 +111,10 @@ class StandingAdapter:
     def list_resources(self, member: str) -> Collection[str]:
         """Return the pooled resources that a member uses."""
         return self.list_capacities()
+
+    def name_allocation(self, member: str) -> Sequence[str]:
+        """Return the names of the leading entries of a member's allocation, or nothing if they have none."""
+        return getattr(self.spec.environment, "names", None) or ()
 
     def check_fallback(self, member: str, share: Vector) -> None:
         """Check a member's fallback share against the public data."""

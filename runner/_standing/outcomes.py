@@ -1,0 +1,36 @@
+"""Select the numbers of a decision that figures, pages and summaries show."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node._standing.decision import Decision
+
+PRICE, PAYMENT = "price", "payment"
+# The most entries that are taken from a list whose entries have no names.
+_MOST_UNNAMED = 8
+
+
+def extract_outcome(decision: Decision, labels: Sequence[str] = ()) -> dict[str, float]:
+    """Return the outcome of a decision without fallback shares, by name. It is empty unless confirmed.
+
+    Args:
+        labels: the names of the entries of the allocation. Further entries are left out.
+    """
+    if decision.status != "confirmed":
+        return {}
+    result, found = decision.result or {}, {}
+    for key in ("allocation" if "allocation" in result else "value", PRICE):
+        value = result.get(key)
+        entries = value if isinstance(value, list) else [value]
+        if labels and (key != PRICE or isinstance(value, list)):
+            names = [f"{PRICE} of {label}" if key == PRICE else label for label in labels]
+        else:
+            names = [key] if len(entries) == 1 else [f"{key}.{k}" for k in range(_MOST_UNNAMED)]
+        found |= {
+            name: float(x) for name, x in zip(names, entries, strict=False) if isinstance(x, int | float)
+        }
+    return found if decision.payment is None else found | {PAYMENT: decision.payment}

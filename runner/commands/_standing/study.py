@@ -1,0 +1,120 @@
+"""``vicinal run NETWORK --inputs TABLE --virtual``: study a standing network in virtual time."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shutil
+import sys
+from typing import TYPE_CHECKING, Any
+
+from rich.console import Console
+
+from vicinal.runner._study.figure import draw_study
+from vicinal.runner._study.history import History
+from vicinal.runner._study.simulation import select_intervals, simulate
+from vicinal.runner._study.summary import summarise
+from vicinal.runner.commands import standard_streams
+from vicinal.runner.commands._standing.study_output import format_summary
+from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say
+from vicinal.runner.errors import UserError
+from vicinal.runner.record import directory
+from vicinal.runner.show.count import ProgressCounter
+from vicinal.runner.show.figures.canvas import PlotUnavailable
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._input_table import load_inputs
+from vicinal.topologies._network_file import load_network
+from vicinal.topologies.overrides import apply
+
+if TYPE_CHECKING:
+    import argparse
+    from pathlib import Path
+
+    from vicinal.runner._study.simulation import Study
+    from vicinal.topologies._input_table import InputTable
+    from vicinal.topologies._network_file import NetworkFile
+
+SUMMARY, PLOT = "study.json", "study.png"
+# The options of ``vicinal run`` that have no meaning in a study.
+_REFUSED = ("lockstep", "hosts", "workers", "listen", "broker", "ca", "cert", "key", "page")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Simulate the network over the table, print the outcome, and return 1 if a check fails.
+
+    Raises:
+        UserError: if an option, the network file or the table is invalid.
+    """
+    if refused := [name for name in _REFUSED if getattr(arguments, name) not in (None, False)]:
+        hint = "; open its folder with vicinal page afterwards" if refused[0] == "page" else ""
+        raise UserError(f"--{refused[0]} cannot be combined with --inputs: a study runs with --virtual{hint}")
+    if not arguments.virtual:
+        raise UserError("--inputs requires --virtual; for real processes, see vicinal network")
+    if not arguments.quiet:
+        sys.stderr.write(f"starting: {arguments.scenario}\n")
+    network, table = _load(arguments)
+    numbers = select_intervals(network.config, table)
+    seed = network.spec.seed if arguments.seed is None else arguments.seed
+    folder = directory.create(arguments.out, directory.new_run_id(network.config.name))
+    try:
+        errors = Console(stderr=True, emoji=False)
+        with ProgressCounter(errors, "decisions", len(numbers), quiet=arguments.quiet) as progress:
+            study = simulate(network, table, numbers, folder, seed, progress.advance)
+    except BaseException:  # an interrupted study has no ledgers, so leave its name free
+        shutil.rmtree(folder, ignore_errors=True)
+        raise
+    history = History(study)
+    summary = summarise(study, history) | {"seed": seed, "overrides": arguments.overrides}
+    _store(study, summary, arguments.inputs)
+    # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
+    with contextlib.suppress(standard_streams.ReaderLeft):
+        if not arguments.json:
+            sys.stdout.write(f"{format_summary(summary, everybody=arguments.agents)}\nledgers: {folder}\n")
+            standard_streams.flush()
+        plot = _draw(study, history)
+        if arguments.json:
+            sys.stdout.write(json.dumps(summary | {"run_dir": str(folder), "plot": plot}) + "\n")
+        elif plot:
+            sys.stdout.write(f"plot: {plot}\n")
+        standard_streams.flush()
+    if failed := [check["name"] for check in summary["checks"] if not check["passed"]]:
+        return say(f"the study failed its checks: {', '.join(failed)}", EXIT_FAILED)
+    return EXIT_OK
+
+
+def _load(arguments: argparse.Namespace) -> tuple[NetworkFile, InputTable]:
+    """Read the network file and the table. Overrides of ``inputs.KEY`` are the table's options."""
+    of_table = [each for each in arguments.overrides if each.strip().startswith("inputs.")]
+    overrides = [each for each in arguments.overrides if each not in of_table]
+    overrides += ["mechanism.unguaranteed=true"] if arguments.unguaranteed else []
+    options: dict[str, Any] = {"inputs": {}}
+    notes: list[str] = []
+    try:
+        apply(options, of_table)
+        network = load_network(arguments.scenario, overrides)
+        return network, load_inputs(network, arguments.inputs, options["inputs"], notes)
+    except ScenarioError as error:
+        raise UserError(str(error)) from None
+    finally:  # a notice about an ignored column may explain an error
+        sys.stderr.writelines(f"note: {note}\n" for note in notes if not arguments.quiet)
+
+
+def _store(study: Study, summary: dict[str, Any], table: Path) -> None:
+    """Store the summary, and copies of the two files from which the study can be repeated."""
+    try:
+        (study.folder / SUMMARY).write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
+        for name, source in (("network", study.network.path), ("inputs", table)):
+            if source.is_file():  # a pipe cannot be read a second time
+                shutil.copyfile(source, study.folder / f"{name}{source.suffix or '.txt'}")
+    except OSError as error:
+        raise UserError(f"{study.folder}: the study cannot be stored: {error.strerror}") from None
+
+
+def _draw(study: Study, history: History) -> str | None:
+    """Save the figure and return its path, or warn and return None."""
+    try:
+        draw_study(study, history, study.folder / PLOT)
+    except (PlotUnavailable, OSError) as error:
+        sys.stderr.write(f"warning: {error}\n")
+        return None
+    return str(study.folder / PLOT)

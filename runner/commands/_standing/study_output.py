@@ -1,0 +1,96 @@
+"""Format the summary of a study for a terminal."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner.show._outcome import OutcomeText, _printable
+from vicinal.runner.show.table import _align_cells
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+_MOST_MEMBERS, _MOST_OUTCOMES = 40, 6
+_UNCONFIRMED = ("unconfirmed", "fallback", "offline")
+
+
+def format_summary(summary: Mapping[str, Any], *, everybody: bool) -> str:
+    """Return the outcome by member, then by resource, then the checks.
+
+    Args:
+        everybody: whether to list all members and outcomes of a large network.
+    """
+    start, end = (datetime.fromisoformat(summary[key]) for key in ("start", "end"))
+    clock = "%Y-%m-%d %H:%M:%S" if start.second or end.second else "%Y-%m-%d %H:%M"
+    decisions = f"{summary['decisions']:,} decisions, one every {summary['interval']:g} s"
+    lines = [f"{summary['network']}: {decisions}, from {start:{clock}} to {end:{clock}} ({start.tzname()})"]
+    members = dict(list(summary["members"].items())[: None if everybody else _MOST_MEMBERS])
+    several = len(summary["resources"]) > 1
+    if summary["resources"]:
+        lines += _format_rows(list(_list_limits(members, several=several)))
+    else:
+        lines += _format_rows(list(_list_outcomes(members, None if everybody else _MOST_OUTCOMES)))
+    if omitted := len(summary["members"]) - len(members):
+        lines.append(f"    and {omitted:,} more members; --agents prints all")
+    resources = [
+        {"resource": name, **{key.replace("_", " "): value for key, value in figures.items()}}
+        for name, figures in summary["resources"].items()
+    ]
+    lines += ["", *_format_rows(resources)] if resources else []
+    lines += ["", "checks"]
+    lines += [
+        f"{'✓' if check['passed'] else '✗'}   {check['name']:<9}  {_printable(check['text'])}"
+        for check in summary["checks"]
+    ]
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _list_limits(members: Mapping[str, Any], *, several: bool) -> Iterator[dict[str, Any]]:
+    """Yield a row for each member and each resource that it uses."""
+    for member, own in members.items():
+        first = {"pays": own["due"], "shortfall": own.get("shortfall"), **_count_decisions(members, member)}
+        for resource, figures in own["resources"].items() or [("", {})]:
+            named = {key.replace("_", " "): value for key, value in figures.items()}
+            share = {"fallback share": named.pop("fallback", None)}
+            yield {"member": member, "resource": resource if several else None, **share, **named, **first}
+            first = {}
+
+
+def _list_outcomes(members: Mapping[str, Any], most: int | None) -> Iterator[dict[str, Any]]:
+    """Yield a row for each member, with the means of at most this many outcomes: the largest ones."""
+    sizes: dict[str, float] = {}
+    for own in members.values():
+        for name, mean in own["mean_outcome"].items():
+            sizes[name] = sizes.get(name, 0.0) + abs(mean)
+    largest = sorted(sizes, key=sizes.__getitem__, reverse=True)[:most]
+    paying = any(own["due"] for own in members.values())
+    for member, own in members.items():
+        means = {f"mean {name}": own["mean_outcome"].get(name) for name in sizes if name in largest}
+        pays = own["due"] if paying else None
+        yield {"member": member, **means, "pays": pays, **_count_decisions(members, member)}
+
+
+def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
+    """Return a member's number of decisions by status, leaving out those that no member has."""
+    statuses = [key for key in _UNCONFIRMED if any(own[key] for own in members.values())]
+    return {key: members[member][key] for key in ("confirmed", *statuses)}
+
+
+def _format_rows(rows: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Align rows under the keys of the first one. Columns without any value are left out."""
+    header = [key for key in rows[0] if any(row.get(key) is not None for row in rows)]
+    table = OutcomeText(
+        common=[],
+        header=list(map(_printable, header)),
+        numeric=[key not in ("member", "resource") for key in header],
+        rows=[[_format_cell(row.get(key)) for key in header] for row in rows],
+        omitted=0,
+    )
+    return [f"    {line}" for line in _align_cells(table)]
+
+
+def _format_cell(value: Any) -> str:
+    if isinstance(value, float):
+        return f"{value + 0.0:.6g}"  # adding 0.0 turns -0.0 into 0.0
+    return "" if value is None else f"{value:,}" if isinstance(value, int) else _printable(value)

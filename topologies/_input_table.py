@@ -1,0 +1,286 @@
+"""Read a study's table: the inputs of a standing network's members over time (docs/standing-study.md)."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, listed, shown
+from vicinal.interface.nearest import nearest
+from vicinal.node._standing.inputs import InputUpdate
+from vicinal.node._standing.pool import InputError
+from vicinal.topologies._input_table_times import KEY, Timeline, find_time_columns, read_options
+from vicinal.topologies._table_columns import match_parameters
+from vicinal.topologies._table_file import find_column, parse_cells, read_cells
+from vicinal.topologies.agent_table import _NAMING, _name_rows, nested
+from vicinal.topologies.families import GIVEN
+from vicinal.topologies.files._tabular import IDENTIFIER, REMARK, fold, fold_header, index_folded
+from vicinal.topologies.given import _table_models
+from vicinal.topologies.reporting import keys_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from datetime import tzinfo
+
+    from vicinal.interface._standing import StandingAdapter
+    from vicinal.topologies._input_table_times import TimeOptions
+    from vicinal.topologies._network_file import NetworkFile
+    from vicinal.topologies._network_file_inputs import OwnerPool
+    from vicinal.topologies._table_file import TableFile
+    from vicinal.topologies.agent_table import AgentRow
+
+# These columns describe their own row, and are not keys of the mechanism's input.
+_ROW_KEYS = ("tag", "expires", "online")
+# The keys of the inputs that have no model of their own.
+_PLAIN_KEYS = ("value", "scores", "alone", "type", "needs")
+_SWITCH = dict.fromkeys(("yes", "true", "on", "1"), True) | dict.fromkeys(("no", "false", "off", "0"), False)
+
+
+@dataclass(frozen=True, slots=True)
+class InputChange:
+    """One member's state from a Unix time on: its update of the base input, and whether its agent runs."""
+
+    time: float
+    member: str
+    update: Mapping[str, Any]
+    online: bool
+
+
+@dataclass(frozen=True)
+class InputTable:
+    """The validated inputs of a study.
+
+    Attributes:
+        pools: each member's mechanism, with its first row as the base input.
+        changes: all rows, in order of time.
+        until: the Unix time at which the user wants the study to end, or None.
+        deadline: the latest departure in the table, or minus infinity.
+        zone: the time zone in which to show times; None is the local one.
+    """
+
+    pools: Mapping[str, OwnerPool]
+    changes: Sequence[InputChange]
+    until: float | None
+    deadline: float
+    zone: tzinfo | None
+
+
+def load_inputs(
+    network: NetworkFile, path: str | Path, options: Mapping[str, Any], notes: list[str]
+) -> InputTable:
+    """Read a table with the columns time, agent and keys of the input, and validate every row.
+
+    Args:
+        options: keys of ``TableFile`` and ``TimeOptions``.
+        notes: receives notices about what was assumed or left out.
+    Raises:
+        ScenarioError: naming the file, the line, the member and the value.
+    """
+    try:
+        return _read(network, *read_options(path, options), notes)
+    except Invalid as error:
+        lines = [
+            str(problem).removeprefix(f"{KEY}: ").removeprefix("utilities: ") for problem in error.problems
+        ]
+        named = [line if line.startswith((str(path), f"{KEY}.")) else f"{path}: {line}" for line in lines]
+        raise ScenarioError("\n".join(named)) from None
+
+
+def _read(network: NetworkFile, table: TableFile, timing: TimeOptions, notes: list[str]) -> InputTable:
+    header, records, separator = read_cells(table, Path(), KEY, notes)
+    time_columns = find_time_columns(header, timing)
+    names = {name: member for member in network.graph for name in _list_names(network, member)}
+    column = _find_agent_column([name for name in header if name not in time_columns], table)
+    rows = _name_rows(records, column, set(map(fold, names)), KEY, notes)
+    members = _match_members(rows, names)
+    written = [" ".join(row.said.pop(name, "") for name in time_columns).strip() for row in rows]
+    _match_keys(network.adapter, table, header, [row.said for row in rows], notes)
+    timeline = Timeline(timing, time_columns[-1], rows, written, members, notes)
+    # Take these cells out first, so that a tag or a date such as 1.5.2027 is not read as a number.
+    keys = (*_ROW_KEYS, *network.adapter.time_keys)
+    texts = [{key: row.said.pop(key) for key in keys if key in row.said} for row in rows]
+    parse_cells([(row.place, row.said) for row in rows], table, separator, KEY, notes)
+
+    histories = {member: _History(network, member) for member in network.graph}
+    for k in sorted(range(len(rows)), key=timeline.times.__getitem__):
+        cells = rows[k].said | timeline.resolve_cells(k, texts[k])
+        histories[members[k]].add(rows[k].place, timeline.times[k], cells)
+    changes = [change for history in histories.values() for change in history.changes]
+    for member, history in histories.items():
+        if history.changes and (first := history.changes[0].time) > min(timeline.times):
+            notes.append(f"{member} is offline until its first row, at {timeline.format(first)}")
+    return InputTable(
+        {
+            member: history.pool or _create_empty_pool(network, member)
+            for member, history in histories.items()
+        },
+        sorted(changes, key=lambda change: change.time),
+        timeline.read_end(),
+        timeline.deadline,
+        timeline.zone,
+    )
+
+
+def _list_names(network: NetworkFile, member: str) -> tuple[str, str]:
+    """Return a member's id and the name of its node in the user's graph."""
+    return member, str(network.graph.graph.get("nodes", {}).get(member, member))
+
+
+def _find_agent_column(header: Sequence[str], table: TableFile) -> str:
+    if table.agent is not None:
+        return find_column(table.agent, header, f"{KEY}.agent")
+    found = [name for name in header if fold_header(name) in ("agent", "member")] or [
+        name for name in header if len(name) > 1 and (fold(name) == "owner" or _NAMING.fullmatch(fold(name)))
+    ]
+    if len(found) != 1:
+        expected = f"one column 'agent', or its name as --set {KEY}.agent=NAME"
+        raise invalid(KEY, f"has the other columns {listed(header)}", expected)
+    return found[0]
+
+
+def _match_members(rows: Sequence[AgentRow], names: Mapping[str, str]) -> list[str]:
+    folded, members = index_folded(names.items()), []
+    for row in rows:
+        name = str(row.agent)
+        member = names.get(name) or folded.get(fold(name)) or names.get(name.removesuffix(".0"))
+        if member is None:
+            expected = f"one of {listed([*names])}{did_you_mean(name, names)}"
+            raise invalid(row.place, f"no member {shown(name)}", expected)
+        members.append(member)
+    return members
+
+
+def _match_keys(
+    adapter: StandingAdapter,
+    table: TableFile,
+    header: Sequence[str],
+    rows: list[dict[str, Any]],
+    notes: list[str],
+) -> None:
+    """Rename the columns to the keys of the input in place, and remove unrelated columns."""
+    if table.columns:
+        wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
+        found = {key: find_column(name, header, f"{KEY}.columns") for key, name in wanted.items()}
+        for row in rows:
+            kept = {key: row[name] for key, name in found.items() if name in row}
+            row.clear()
+            row.update(kept)
+        return
+    known, before = _list_keys(adapter), {name for row in rows for name in row}
+    if known is None:  # the user's environment may take any key
+        known = {*_PLAIN_KEYS, *_ROW_KEYS}
+        spelt = set(map(fold_header, known))
+        others = {name.partition(".")[0] for name in before if not _is_label(name)}
+        known |= {name for name in others if fold_header(name) not in spelt}
+    # Ignoring a misspelt column of times or words would change the result unnoticed.
+    given = {fold_header(name.partition(".")[0]) for name in before}
+    absent = [key for key in known if len(key) > 3 and fold_header(key) not in given]
+    for name in sorted(before):
+        folded = fold_header(name.partition(".")[0])
+        if folded not in map(fold_header, known) and not _is_label(name) and (key := nearest(folded, absent)):
+            expected = f"the name {key}, or the columns to read as --set {KEY}.columns=[...]"
+            raise invalid(KEY, f"unknown column {shown(name)}", expected)
+    match_parameters(rows, known, notes)
+
+
+def _is_label(column: str) -> bool:
+    return bool(REMARK.fullmatch(column) or IDENTIFIER.fullmatch(column))
+
+
+def _list_keys(adapter: StandingAdapter) -> set[str] | None:
+    """Return the columns that the environment knows, or None if it has no model of an input."""
+    environment, keys = adapter.environment, {*_ROW_KEYS, *adapter.common_keys, *adapter.time_keys}
+    if environment.takes_utilities:
+        return keys | {key for model in GIVEN.values() for key in keys_of(model)} - {"agents", "seed"}
+    path = (environment.agent_table or "").split(".")[1:]
+    models = _table_models(environment.section, path) if path else []
+    if not models or any(model.model_config.get("extra") == "allow" for model in models):
+        return None
+    return keys | {key for model in models for key in keys_of(model)}
+
+
+def _create_empty_pool(network: NetworkFile, member: str) -> OwnerPool:
+    """Return the pool of a member without rows, which is valid for a relay or a link."""
+    with contextlib.suppress(ScenarioError):
+        return network.pool(member)
+    raise invalid(KEY, f"has no row for {member}", "a row with its first input")
+
+
+@dataclass
+class _History:
+    """Accumulates one member's rows, in order of time. An empty cell keeps the previous value."""
+
+    network: NetworkFile
+    member: str
+    pool: OwnerPool | None = None
+    changes: list[InputChange] = field(default_factory=list)
+    _first: dict[str, Any] = field(default_factory=dict)
+    _cells: dict[str, Any] = field(default_factory=dict)
+    _expires: float = math.inf
+    _previous: tuple[str, Mapping[str, Any]] = ("", {})
+    _valid: set[str] = field(default_factory=set)
+
+    def add(self, place: str, time: float, cells: Mapping[str, Any]) -> None:
+        """Validate a row and append it to ``changes``. Raise ``Invalid`` if the input is invalid."""
+        last = self.changes[-1] if self.changes else None
+        if last is not None and last.time == time:
+            if cells == self._previous[1]:
+                return
+            got = f"{self.member} has another row for the same time, on {self._previous[0]}"
+            raise invalid(place, got, "one row, or times with dates if these are different days")
+        self._previous = place, cells
+        own = {key: cells[key] for key in ("tag", "expires") if key in cells}
+        online = _SWITCH.get(fold(cells["online"])) if "online" in cells else last is None or last.online
+        if online is None:
+            raise invalid(f"{place}, column 'online'", f"got {shown(cells['online'])}", "yes or no")
+        with self._reporting(place):
+            values = self._merge({key: x for key, x in cells.items() if key not in _ROW_KEYS}, time)
+            if self.pool is None:
+                self.pool, self._first = self.network.pool(self.member, values), self._cells
+            if (text := json.dumps(values, sort_keys=True)) not in self._valid:
+                self.pool.check_input(values)
+                self._valid.add(text)
+            self._expires = InputUpdate.parse(own).expires or math.inf
+        self.changes.append(InputChange(time, self.member, values | own, online))
+
+    def _merge(self, cells: Mapping[str, Any], time: float) -> dict[str, Any]:
+        """Apply a row to the cells so far, and return them as an input."""
+        adapter, earlier = self.network.adapter, self._cells if time < self._expires else self._first
+        kind = {key: cells[key] for key in cells.keys() & {adapter.kind_key}}
+        kept = adapter.merge(self._nest(earlier), kind) if kind and earlier else None
+        self._cells = {
+            name: value
+            for name, value in earlier.items()
+            if (kept is None or name.partition(".")[0] in kept)
+            and not any(new.startswith(f"{name}.") or name.startswith(f"{new}.") for new in cells)
+        } | dict(cells)
+        return self._nest(self._cells)
+
+    def _nest(self, cells: Mapping[str, Any]) -> dict[str, Any]:
+        """Convert dotted columns to lists and tables. Columns such as ``sigma.heat`` name a good."""
+        values, goods = nested(cells), getattr(self.network.spec.environment, "names", None)
+        for key, value in (
+            values.items() if goods and self.network.adapter.environment.takes_utilities else ()
+        ):
+            if isinstance(value, dict) and key != "parameters":
+                by_good = {fold(name): x for name, x in value.items()}
+                if by_good.keys() != set(map(fold, goods or ())):
+                    raise InputError(f"{key}: got {listed([*value])}; expected each of {listed(goods or ())}")
+                values[key] = [by_good[fold(name)] for name in goods or ()]
+        return values
+
+    @contextlib.contextmanager
+    def _reporting(self, place: str) -> Iterator[None]:
+        try:
+            yield
+        except (InputError, ScenarioError, Invalid) as error:
+            text = str(error).removeprefix(f"input of {self.member}: ")
+            got, _, expected = text.partition("; expected ")
+            raise invalid(f"{place}, agent {self.member}", got, expected or "a valid input") from None
+        except ValueError as error:
+            got = f"{error} is both a column and a prefix of other columns"
+            raise invalid(f"{place}, agent {self.member}", got, "one of them") from None

@@ -1,0 +1,249 @@
+"""The options of a study's table, and the placement of its rows in time."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import re
+import zoneinfo
+from datetime import UTC, date, datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, Field, ValidationError
+
+from vicinal.interface._standing import check_keys
+from vicinal.interface.errors import invalid, listed, shown
+from vicinal.topologies._table_file import TableFile, find_column
+from vicinal.topologies._table_times import (
+    DAY,
+    EXPECTED,
+    UNIX_TIMES,
+    TimeError,
+    WrittenTime,
+    detect_day_first,
+    parse_time,
+)
+from vicinal.topologies.files._tabular import fold, fold_header
+from vicinal.topologies.files.amounts import _marks, amount
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from datetime import tzinfo
+    from pathlib import Path
+
+    from vicinal.topologies.agent_table import AgentRow
+
+KEY = "inputs"
+# Seconds per unit of a column of elapsed times, such as "time (min)" or "hour".
+_UNITS = {"s": 1, "sec": 1, "second": 1, "min": 60, "minute": 60, "h": 3600, "hr": 3600, "hour": 3600}
+_TIME_COLUMNS = (("time", "timeofday", "clock"), ("timestamp", "datetime", "date/time"), ("hour", "hours"))
+
+
+class TimeOptions(BaseModel):
+    """How to read the times of a study's table (docs/standing-study.md)."""
+
+    model_config = TableFile.model_config
+
+    time: str | None = Field(default=None, description="the name of the column of times")
+    date: str | None = Field(default=None, description="a date such as 2027-01-05")
+    day_start: str | None = Field(default=None, description="a clock time such as 12:00")
+    day_first: bool | None = Field(default=None, description="true or false")
+    timezone: str | None = Field(default=None, description="a time zone such as Europe/Berlin, UTC or +01:00")
+    until: str | None = Field(default=None, description=EXPECTED)
+
+
+def read_options(path: str | Path, options: Mapping[str, Any]) -> tuple[TableFile, TimeOptions]:
+    """Validate the options of a table. Raise ``Invalid`` for an unknown key or a wrong value."""
+    fields = TableFile.model_fields | TimeOptions.model_fields
+    check_keys(options, (), [key for key in fields if key != "file"], within=KEY)
+    # The command line reads 2027-01-05 as a date and 2027 as a number, but these options are text.
+    given = {key: x if key in ("columns", "day_first") else str(x) for key, x in options.items()}
+    timing = {key: given.pop(key) for key in TimeOptions.model_fields if key in given}
+    try:
+        return TableFile.model_validate({**given, "file": str(path)}), TimeOptions.model_validate(timing)
+    except ValidationError as error:
+        key = str(error.errors()[0]["loc"][0])
+        raise invalid(
+            f"{KEY}.{key}", f"got {shown(options.get(key, ''))}", str(fields[key].description)
+        ) from None
+
+
+def find_time_columns(header: Sequence[str], options: TimeOptions) -> list[str]:
+    """Return the column of times, preceded by a column of dates if the table has both."""
+    dates = [name for name in header if fold_header(name) == "date"][:1]
+    found = [] if options.time is None else [find_column(options.time, header, f"{KEY}.time")]
+    for names in _TIME_COLUMNS:
+        found = found or [name for name in header if fold_header(name) in names]
+    if len(found or dates) != 1:
+        expected = f"one column 'time', or its name as --set {KEY}.time=NAME"
+        raise invalid(KEY, f"has the columns {listed(header)}", expected)
+    return list(dict.fromkeys([*dates, *found]))
+
+
+class Timeline:
+    """The times of a table's rows. All methods raise ``Invalid``, naming the cell.
+
+    Args:
+        column: the heading of the column of times, which may name a unit or UTC.
+        rows, texts, members: for each row, its other cells, its time as written, and its member.
+    Attributes:
+        times: the Unix time of each row.
+        zone: the zone of times without an offset; None is the local one.
+        deadline: the latest departure that ``resolve_cells`` has seen.
+    """
+
+    def __init__(
+        self,
+        options: TimeOptions,
+        column: str,
+        rows: Sequence[AgentRow],
+        texts: Sequence[str],
+        members: Sequence[str],
+        notes: list[str],
+    ) -> None:
+        self._options, self._places, self.deadline = options, [row.place for row in rows], -math.inf
+        cells = itertools.chain(texts, *(row.said.values() for row in rows))
+        self._day_first = detect_day_first(cells) if options.day_first is None else options.day_first
+        word = re.sub(r".*[(\[]|[)\]]", "", fold(column))
+        unit = _UNITS.get(word) or _UNITS.get(word.removesuffix("s"))
+        written = [
+            self._parse_row(place, text, unit) for place, text in zip(self._places, texts, strict=True)
+        ]
+        offsets = [
+            each.zone for each, text in zip(written, texts, strict=True) if each.zone and not _marks(text)
+        ]
+        self.zone = _read_zone(options.timezone) or (UTC if word == "utc" else next(iter(offsets), None))
+        bare = [k for k, each in enumerate(written) if each.day is None]
+        if 0 < len(bare) < len(written):
+            got = f"{shown(texts[bare[0]])} has no date, but other rows have one"
+            raise invalid(self._places[bare[0]], got, "a date in every row or in none")
+        day = self._read_day() if bare else date.min
+        if bare and not unit:
+            written = self._cross_midnight(written, members, notes)
+        self.times = []
+        for place, each in zip(self._places, written, strict=True):
+            with _reporting(place):
+                self.times.append(each.resolve(day, self.zone))
+        if options.timezone is None and self.zone is None and any(each.zone is None for each in written):
+            zone = datetime.fromtimestamp(min(self.times), UTC).astimezone()
+            notes.append(f"times are read as local time ({zone:%Z}); --set {KEY}.timezone=ZONE changes that")
+
+    def format(self, time: float) -> str:
+        """Return a Unix time as text, in the table's zone."""
+        return f"{datetime.fromtimestamp(time, self.zone):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
+
+    def resolve_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, Any]:
+        """Return a row's cells with the times among them as Unix times.
+
+        A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which
+        precedes the row, and ``arrive``, which precedes the row's ``depart``.
+        """
+        found: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
+        for key in sorted(cells.keys() - found.keys(), key=lambda key: key == "arrive"):
+            text, after = cells[key], self.times[row]
+            if key == "measured":
+                after -= DAY
+            elif key == "arrive":
+                after = found.get("depart", after + DAY) - DAY - 1
+            with _reporting(f"{self._places[row]}, column {key!r}"):
+                found[key] = self._place(parse_time(text, day_first=self._day_first), after)
+        self.deadline = max(self.deadline, found.get("depart", -math.inf))
+        return found
+
+    def read_end(self) -> float | None:
+        """Return the Unix time of the option ``until``. A bare clock time follows the first row."""
+        if self._options.until is None:
+            return None
+        with _reporting(f"{KEY}.until"):
+            end = self._place(parse_time(self._options.until, day_first=self._day_first), min(self.times))
+            if end <= min(self.times):
+                raise TimeError(f"got {self.format(end)}", f"a time after {self.format(min(self.times))}")
+        return end
+
+    def _place(self, written: WrittenTime, after: float) -> float:
+        """Return the Unix time of a cell. Without a date, it is the first occurrence after the given time."""
+        now = datetime.fromtimestamp(after, written.zone or self.zone)
+        passed = written.seconds <= 3600 * now.hour + 60 * now.minute + now.second
+        return written.resolve(now.date() + timedelta(days=passed), self.zone)
+
+    def _parse_row(self, place: str, text: str, unit: int | None) -> WrittenTime:
+        with _reporting(place):
+            if not text:
+                raise TimeError("has no time")
+            if (marks := _marks(text)) and 0 <= (number := amount(text, marks[0])) < UNIX_TIMES[0]:
+                if unit is None:
+                    expected = f"{EXPECTED}; for elapsed times, head the column 'time (h)', '(min)' or '(s)'"
+                    raise TimeError(f"got the time {shown(text)}", expected)
+                if len({amount(text, mark) for mark in marks}) > 1 and marks[0] == "." and "," in text:
+                    raise TimeError(f"{shown(text)} can be read in two ways", "a number without commas")
+                return WrittenTime(None, min(number * unit, UNIX_TIMES[0]))
+            return parse_time(text, day_first=self._day_first)
+
+    def _read_day(self) -> date:
+        if self._options.date is None:
+            return datetime.now(self.zone).date()
+        with _reporting(f"{KEY}.date"):
+            written = parse_time(self._options.date, day_first=self._day_first)
+            if written.day is None or written.seconds:
+                raise TimeError(f"got {shown(self._options.date)}", "a date such as 2027-01-05")
+        return written.day
+
+    def _cross_midnight(
+        self, written: list[WrittenTime], members: Sequence[str], notes: list[str]
+    ) -> list[WrittenTime]:
+        """Move the clock times before the start of the table's day to the next day.
+
+        The day starts at midnight or with the first row, whichever keeps each member's rows in order.
+        """
+
+        def shift(start: float) -> list[WrittenTime]:
+            return [WrittenTime(None, x.seconds + DAY * (x.seconds < start), x.zone) for x in written]
+
+        def find_disorder(times: list[WrittenTime]) -> int | None:
+            latest: dict[str, float] = {}
+            for k, (member, each) in enumerate(zip(members, times, strict=True)):
+                if each.seconds < latest.get(member, 0.0):
+                    return k
+                latest[member] = each.seconds
+            return None
+
+        if self._options.day_start is not None:
+            with _reporting(f"{KEY}.day_start"):
+                start = parse_time(self._options.day_start, day_first=False)
+                if start.day is not None:
+                    raise TimeError(f"got {shown(self._options.day_start)}", "a clock time such as 12:00")
+            return shift(start.seconds)
+        overnight = shift(written[0].seconds)
+        moved = next((k for k, each in enumerate(written) if each != overnight[k]), None)
+        disorder = find_disorder(written)
+        overnight_fits = moved is not None and find_disorder(overnight) is None
+        if disorder is None and not overnight_fits:
+            return written
+        if disorder is not None and overnight_fits:
+            notes.append(f"clock times before that of {self._places[0]} are read as the next day")
+            return overnight
+        expected = f"times with dates, or the clock time at which the day begins: --set {KEY}.day_start=00:00"
+        got = "the clock time is earlier than one above it, so it can belong to the same day or the next"
+        raise invalid(self._places[disorder or moved or 0], got, expected)
+
+
+def _read_zone(name: str | None) -> tzinfo | None:
+    if name is None:
+        return None
+    with contextlib.suppress(TimeError):
+        if zone := parse_time(f"00:00 {name}", day_first=None).zone:
+            return zone
+    try:
+        return zoneinfo.ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        expected = str(TimeOptions.model_fields["timezone"].description)
+        raise invalid(f"{KEY}.timezone", f"got {shown(name)}", expected) from None
+
+
+@contextlib.contextmanager
+def _reporting(place: str) -> Iterator[None]:
+    try:
+        yield
+    except TimeError as error:
+        raise invalid(place, str(error), error.expected) from None
