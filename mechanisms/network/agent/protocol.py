@@ -185,6 +185,10 @@ def network(
     agents, diameter, limit = len(routes.agents), routes.diameter, stopping.get("max_rounds")
     depth, measures = wires.depth, wires.pack()
     moves = rules["dynamics"]["moves"] or moves_for(depth, diameter)
+    # The gap includes the value of each link's unused capacity. Its rounding error is proportional to the
+    # link's total load, and so to the number of users. BARE allows for that only on small links.
+    users = max((len(channel.members) for channel in own.channels.values()), default=1)
+    rounding_factor = max(1.0, users / BARE)
 
     while True:
         saved = (
@@ -218,7 +222,7 @@ def network(
             before.proved if before is not None else 0.0,
         )
         if corners:
-            values += (-(last.claim.rounding if last is not None else 0.0),)
+            values += (-(rounding_factor * last.claim.rounding if last is not None else 0.0),)
         if rule.rule == "newton":
             numbers, summaries = yield from agreement(values, me.summaries(tables), diameter, me.accepts)
             me.learn(summaries)

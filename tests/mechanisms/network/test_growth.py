@@ -7,12 +7,13 @@ import numpy as np
 import pytest
 
 import vicinal
-from vicinal.interface.registry import protocol_of
+from vicinal.interface.registry import block_of, protocol_of
 from vicinal.mechanisms.network.contracts._summed_table import SummedTable, with_quote
 from vicinal.mechanisms.network.contracts.link_sums import of_table, terms
 from vicinal.mechanisms.network.contracts.links import LinkConstraint
 from vicinal.mechanisms.network.prices.row_price import Dynamics, RowPrice
 from vicinal.node.protocol import lockstep
+from vicinal.topologies import from_python
 from vicinal.topologies.scenario import load_scenario
 
 
@@ -93,3 +94,17 @@ def test_a_constant_excess_does_not_shorten_the_step():
         announced = price.announce()
         price.update(5.0, 1.0, 1.0)
         assert price.price == announced + 1.0
+
+
+def test_a_crowded_link_stops_when_only_rounding_error_is_left():
+    # Two ulps of unused capacity on this link are worth more than 16 times any agent's own rounding error.
+    weights = np.random.default_rng(1).uniform(1, 2, 200)
+    utilities = {i: {"family": "log", "w": w} for i, w in enumerate(weights.tolist())}
+    loaded = from_python.load(nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear")
+
+    def observe(round_, messages):
+        assert round_ < 200
+
+    results = lockstep.play(block_of(loaded.parts("test")), observe).results
+    expected = weights * 400.0 / weights.sum() - 1.0  # the optimum of sum w log(1 + x)
+    assert [results[str(i)].allocation for i in range(200)] == pytest.approx(expected.tolist(), abs=1e-9)
