@@ -22,12 +22,14 @@ if TYPE_CHECKING:
 
 DESCRIPTION = """Serve a local web page that shows a run: the graph, the agents' states and allocations,
 convergence, a timeline of faults and a replay slider. A run in progress is shown live, without affecting it.
-For a folder of runs, the page shows the newest run, or all runs with --list. Press Ctrl-C to stop."""
+For a folder of runs, the page shows the newest run, or all runs with --list. For the state folder of an
+agent in a standing network, or the folder of a study, it shows the ledger live. Press Ctrl-C to stop."""
 EXAMPLES = """examples:
   vicinal page runs/binary-tree-31-20260801-120000-1a2b   # a finished run, or one in progress
   vicinal page runs                                       # the newest one in a folder
   vicinal page runs --list                                # all of them, to compare
   vicinal page runs/RUN --save run.html                   # a file that needs no server and no network
+  vicinal page b/                                         # the ledger in an agent's state folder
   vicinal page --live erdos-renyi-31                      # start a run and follow it
   vicinal page --live star-9 -- --hosts 2 --seed 3        # options after -- go to `vicinal run`
 """
@@ -47,7 +49,10 @@ class _NotBegunError(Exception):
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``vicinal page`` to the parser."""
     parser.add_argument(
-        "run", nargs="?", metavar="RUN", help="the directory of a run, or a folder of such directories"
+        "run",
+        nargs="?",
+        metavar="RUN",
+        help="the directory of a run, a folder of runs, a state folder or a study",
     )
     parser.add_argument(
         "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
@@ -85,7 +90,10 @@ def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
     """Serve the page until interrupted. An interrupt is the normal way to stop and returns 0."""
     target, options = _target(arguments)
     _check_port(arguments.port)
-    if options is None:
+    ledgers = options is None and _has_ledgers(Path(target), arguments)
+    if ledgers:
+        folder = False
+    elif options is None:
         folder = _folder(Path(target), listed=arguments.list and arguments.save is None)
         if arguments.save is not None:
             return _save(newest(Path(target)), arguments.save)
@@ -97,7 +105,10 @@ def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
 
     with contextlib.closing(listen(arguments.bind, arguments.port)) as sock:
         try:
-            work = _list(Path(target), sock) if folder else _page(target, options, sock, arguments)
+            if ledgers:
+                work = _ledgers(Path(target), sock)
+            else:
+                work = _list(Path(target), sock) if folder else _page(target, options, sock, arguments)
             asyncio.run(until_signal(work))
         except _NotBegunError as error:
             return error.code  # the run has already printed its error
@@ -116,13 +127,40 @@ def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
         if len(rest) != 1:
             raise UserError("page: expected the directory of one run, or --live and a scenario")
         return rest[0], None
-    if (Path(arguments.live) / "meta.json").exists():
+    if any((Path(arguments.live) / name).exists() for name in ("meta.json", "ledger.sqlite")):
         if rest:
             raise UserError(
                 f"page: {arguments.live} is an existing run and takes no options; remove {rest[0]!r}"
             )
         return arguments.live, None
     return arguments.live, rest
+
+
+def _has_ledgers(path: Path, arguments: argparse.Namespace) -> bool:
+    """Return whether a path is a state folder of a standing network, or holds such folders and no run.
+
+    Raises:
+        UserError: if a ledger cannot be read, or an option applies only to runs.
+    """
+    from vicinal.runner._standing.statement import find_ledgers, open_ledgers
+
+    if not (files := find_ledgers(path)) or (newest(path) / "meta.json").exists():
+        return False
+    if arguments.save is not None or arguments.list:
+        raise UserError(f"{path}: holds ledgers, but --save and --list need runs; try vicinal ledger --csv")
+    for file in files:
+        with open_ledgers([file]):
+            pass
+    return True
+
+
+async def _ledgers(folder: Path, sock: Any) -> None:
+    from vicinal.runner.show.page._ledger import LedgerView
+    from vicinal.runner.show.page.server import serve
+
+    await serve(
+        LedgerView(folder), sock, lambda url: _say(f"page: {url}  (ledgers in {folder}; Ctrl-C to stop)")
+    )
 
 
 def _folder(path: Path, *, listed: bool) -> bool:

@@ -1,4 +1,4 @@
-"""A read-only HTTP server that shows runs to browsers on this machine.
+"""A read-only HTTP server that shows runs and ledgers to browsers on this machine.
 
 Only loopback names are accepted in the ``Host`` header, which stops other websites from reading the data
 through DNS rebinding. Cross-origin access is not allowed.
@@ -9,12 +9,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import re
 import socket
 from importlib import resources
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._platform import is_posix
 from vicinal.runner.errors import UserError
+from vicinal.runner.show.page._ledger import LedgerView
 from vicinal.runner.show.page.gallery import Gallery, distance
 from vicinal.runner.show.page.pusher import Pusher, packed, told
 
@@ -74,11 +76,11 @@ def address_of(sock: socket.socket) -> str:
     return f"http://{'127.0.0.1' if address == '0.0.0.0' else address}:{port}/"
 
 
-def application(home: Pusher | Gallery) -> ASGI:
+def application(home: Pusher | Gallery | LedgerView) -> ASGI:
     """Create the ASGI application.
 
     Args:
-        home: one run, or a folder of them.
+        home: one run, a folder of them, or the ledgers of a standing network.
     Raises:
         UserError: if Starlette is not installed.
     """
@@ -98,6 +100,7 @@ def application(home: Pusher | Gallery) -> ASGI:
         """Wrap ``answer`` in a request handler that first looks up the requested run."""
 
         async def found(request: Request) -> Response:
+            assert not isinstance(home, LedgerView)
             try:
                 pusher = await home.find(request.path_params["run"]) if isinstance(home, Gallery) else home
             except UserError as error:
@@ -131,8 +134,30 @@ def application(home: Pusher | Gallery) -> ASGI:
         return plain({"folder": str(home.folder), "runs": rows})
 
     async def overview(request: Request) -> Response:
-        return Response((static / "runs.html").read_bytes(), media_type="text/html")
+        name = "ledger.html" if isinstance(home, LedgerView) else "runs.html"
+        return Response((static / name).read_bytes(), media_type="text/html")
 
+    async def ledger(request: Request) -> Response:
+        assert isinstance(home, LedgerView)
+        query = request.query_params
+        numbers = {key: query[key] for key in ("intervals", "until") if key in query}
+        if not all(re.fullmatch("[0-9]{1,15}", text) for text in numbers.values()):
+            return PlainTextResponse("intervals and until must be whole numbers\n", 400)
+        intervals, until = (
+            int(numbers.get("intervals", 1)),
+            int(numbers["until"]) if "until" in numbers else None,
+        )
+        try:
+            found = await asyncio.to_thread(
+                home.read, query.get("member"), intervals, until, query.get("known", "")
+            )
+        except UserError as error:
+            return PlainTextResponse(f"{error}\n", 422)
+        return plain(found)
+
+    if isinstance(home, LedgerView):
+        routes = [Route("/static/{name:path}", asset), Route("/", overview), Route("/ledger", ledger)]
+        return guarded(Starlette(routes=routes))
     several = isinstance(home, Gallery)
     at = "/runs/{run}" if several else ""
     routes = [
@@ -181,11 +206,13 @@ def guarded(inner: ASGI) -> ASGI:
     return guard
 
 
-async def serve(shown: Follower | Gallery, sock: socket.socket, ready: Callable[[str], None]) -> None:
+async def serve(
+    shown: Follower | Gallery | LedgerView, sock: socket.socket, ready: Callable[[str], None]
+) -> None:
     """Serve the page until cancelled.
 
     Args:
-        shown: an opened run, or a folder of runs.
+        shown: an opened run, a folder of runs, or ledgers.
         sock: a listening socket.
         ready: called with the URL once browsers can connect.
 
@@ -196,7 +223,7 @@ async def serve(shown: Follower | Gallery, sock: socket.socket, ready: Callable[
         import uvicorn
     except ImportError:
         raise UserError(MISSING) from None
-    home = shown if isinstance(shown, Gallery) else Pusher(shown)
+    home = shown if isinstance(shown, Gallery | LedgerView) else Pusher(shown)
     config = uvicorn.Config(
         application(home),
         log_config=None,
@@ -228,5 +255,5 @@ async def serve(shown: Follower | Gallery, sock: socket.socket, ready: Callable[
                 helper.cancel()
             if isinstance(home, Gallery):
                 await home.close()
-            else:
+            elif isinstance(home, Pusher):
                 home.close()

@@ -1,7 +1,7 @@
 // Entry point of the page: loads the run, subscribes to updates and coordinates the views.
 
 import { Above, Below } from "./curves.js";
-import { Data, number, setWords, titleOf, verbOf } from "./data.js";
+import { Data, followTheme, number, setWords, titleOf, verbOf } from "./data.js";
 import { Details } from "./details.js";
 import { Graph, gradient } from "./graph.js";
 import { Network } from "./network.js";
@@ -452,17 +452,7 @@ class Page {
     $("private").addEventListener("change", async () => {
       this.table.setOwn($("private").checked ? await (await fetch("private")).json() : null);
     });
-    $("theme").value = document.documentElement.dataset.theme;
-    $("theme").addEventListener("change", () => {
-      document.documentElement.dataset.theme = $("theme").value;
-      try {
-        localStorage.setItem("vicinal-theme", $("theme").value);
-      } catch {
-        // Local storage is disabled, so the theme applies only until the page is reloaded.
-      }
-      this.repaint();
-    });
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.repaint());
+    followTheme($("theme"), () => this.repaint());
     document.addEventListener("keydown", (event) => {
       if (event.key === "Escape" && this.chosen !== null) this.choose(null);
       if (event.target.matches("input, select, button, th, summary, a") || event.ctrlKey || event.metaKey || event.altKey) return;

@@ -206,3 +206,18 @@ export function number(value, digits = 4) {
 export function colour(name) {
   return getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 }
+
+// Let a menu select the theme, and call `repaint` whenever the colours change.
+export function followTheme(menu, repaint) {
+  menu.value = document.documentElement.dataset.theme;
+  menu.addEventListener("change", () => {
+    document.documentElement.dataset.theme = menu.value;
+    try {
+      localStorage.setItem("vicinal-theme", menu.value);
+    } catch {
+      // Local storage is disabled, so the theme applies only until the page is reloaded.
+    }
+    repaint();
+  });
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", repaint);
+}

@@ -1,0 +1,127 @@
+"""The data of the page that shows members' ledgers. It only reads files, so it cannot disturb an agent."""
+
+from __future__ import annotations
+
+import copy
+import threading
+from dataclasses import asdict, dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._standing.ledger import Ledger, LedgerError
+from vicinal.node._standing.limits import KEPT
+from vicinal.runner._standing.outcomes import extract_outcome
+from vicinal.runner._standing.state import file_version
+from vicinal.runner._standing.statement import Totals, find_ledgers
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.node._standing.decision import Decision
+
+# The most intervals in one response.
+MOST_INTERVALS = 10_000
+_FIELDS = ("number", "start", "status", "reason", "share", "limit", "fallback", "price", "payment", "members")
+
+
+@dataclass
+class _RunningTotals:
+    """A ledger's totals, for which each call reads only the entries that may have changed since the last."""
+
+    _final: Totals = field(default_factory=Totals)
+    _unconfirmed: list[int] = field(default_factory=list)
+    _next: int | None = None
+
+    def update(self, ledger: Ledger, newest: int) -> Totals:
+        """Return the totals up to the decision ``newest``."""
+        # A restarted member may replace its latest entries, and an unconfirmed one may change at any time.
+        settled, recent = newest - KEPT, []
+        final, unconfirmed = copy.copy(self._final), []
+        earlier = filter(None, map(ledger.get, self._unconfirmed))
+        for decisions in (earlier, ledger.decisions(self._next, newest)):
+            for decision in decisions:
+                if decision.number > settled:
+                    recent.append(decision)
+                elif decision.status == "unconfirmed":
+                    unconfirmed.append(decision)
+                else:
+                    final.add(decision)
+        self._final, self._next = final, settled + 1
+        self._unconfirmed = [decision.number for decision in unconfirmed]
+        totals = copy.copy(final)
+        for decision in (*unconfirmed, *recent):
+            totals.add(decision)
+        return totals
+
+
+class LedgerView:
+    """The ledger of a state folder, or the ledgers of a folder of state folders, such as a study's."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self._totals: dict[Path, tuple[object, _RunningTotals]] = {}
+        self._lock = threading.Lock()
+
+    def read(self, name: str | None, intervals: int, until: int | None, known: str) -> dict[str, Any] | None:
+        """Return what the page shows, or None if it has not changed. Any thread may call this.
+
+        Args:
+            name: the name of a state folder; None selects the first.
+            intervals: the number of intervals to return.
+            until: the number of the last one; None selects the newest.
+            known: the ``version`` of the caller's previous result.
+        Raises:
+            UserError: if there is no such ledger, or it cannot be read.
+        """
+        files = {file.absolute().parent.name: file for file in find_ledgers(self.folder)}
+        name = next(iter(files), None) if name is None else name
+        if name is None or name not in files:
+            raise UserError(f"{self.folder}: has no ledger{f' of {name}' if name else ''}")
+        file, intervals = files[name], min(max(intervals, 1), MOST_INTERVALS)
+        main, log = file_version(file), file_version(file.with_name(f"{file.name}-wal"))
+        version = f"{hash((main, log[2:] > (0,) and log, name, intervals, until, *files)):x}"
+        if version == known:
+            return None
+        try:
+            with self._lock, Ledger.read(file) as ledger:
+                found = self._describe(ledger, file, main[:1], intervals, until)
+        except LedgerError as error:
+            raise UserError(str(error)) from None
+        return {"version": version, "folders": list(files), "folder": name, **found}
+
+    def _describe(
+        self, ledger: Ledger, file: Path, inode: object, intervals: int, until: int | None
+    ) -> dict[str, Any]:
+        latest, labels = ledger.latest(KEPT), ledger.load_labels()
+        oldest = next(ledger.decisions(), None)
+        newest = latest[-1].number if latest else 0
+        # A replaced ledger may reuse the inode, but it then begins with another decision.
+        identity = inode, oldest and oldest.number
+        if file not in self._totals or self._totals[file][0] != identity:
+            self._totals[file] = identity, _RunningTotals()
+        last = newest if until is None else min(until, newest)
+        return {
+            "network": ledger.network,
+            "member": ledger.member,
+            "interval": ledger.interval,
+            "resources": ledger.resources,
+            # A study's ledger holds decisions but no state of an agent.
+            "simulated": bool(latest) and not ledger.load_state(),
+            "totals": asdict(self._totals[file][1].update(ledger, newest)),
+            "oldest": oldest and oldest.number,
+            "last": last,
+            "latest": [_describe_decision(each, labels) for each in latest],
+            "decisions": [
+                _describe_decision(each, labels) for each in ledger.decisions(last - intervals + 1, last)
+            ],
+        }
+
+
+def _describe_decision(decision: Decision, labels: Sequence[str]) -> dict[str, Any]:
+    return {
+        **{name: getattr(decision, name) for name in _FIELDS},
+        "tag": decision.tag,
+        "late": decision.late,
+        "outcome": {} if decision.limit else extract_outcome(decision, labels),
+    }

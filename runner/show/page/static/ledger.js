@@ -1,0 +1,184 @@
+// A member's ledger: the current decision, totals, charts and a table. The page polls for changes.
+
+import { followTheme } from "./data.js";
+import { LedgerCharts, listOutcomes } from "./ledger-charts.js";
+import { element } from "./verdict.js";
+
+const $ = (id) => document.getElementById(id);
+const POLL = 1000; // milliseconds
+const MOST_ROWS = 200;
+const LOOKS = { confirmed: ["✓", "kept"], unconfirmed: ["?", "cut"], fallback: ["!", "cut"] };
+const AMOUNT = new Intl.NumberFormat("en", { maximumSignificantDigits: 6, signDisplay: "negative" });
+
+const amount = (value) => (value === null || value === undefined ? "" : value && Math.abs(value) < 1e-4 ? value.toExponential(2) : AMOUNT.format(value));
+const moment = (time) => new Date(time * 1000).toLocaleString("sv"); // Swedish dates have the ISO order
+const clock = (time) => moment(time).slice(11);
+const money = (value) => `${value < 0 ? "receives" : "owes"} ${amount(Math.abs(value))}`;
+
+class LedgerPage {
+  constructor() {
+    Object.assign(this, { ledger: null, until: null, request: 0, updates: 0, failed: false });
+    this.folder = new URLSearchParams(location.search).get("member");
+    this.charts = new LedgerCharts($("charts"), $("keys"));
+    const reload = (id, event, change) => $(id).addEventListener(event, () => {
+      change();
+      this.load();
+    });
+    reload("member", "change", () => {
+      this.folder = $("member").value;
+      history.replaceState(null, "", `?${new URLSearchParams({ member: this.folder })}`);
+    });
+    reload("intervals", "change", () => {});
+    reload("earlier", "click", () => this.move(-1));
+    reload("later", "click", () => this.move(1));
+    for (const id of ["resource", "changes"]) $(id).addEventListener("change", () => this.draw());
+    followTheme($("theme"), () => this.draw());
+  }
+
+  move(direction) {
+    const until = this.ledger.last + direction * Number($("intervals").value);
+    this.until = until >= this.ledger.latest.at(-1).number ? null : until;
+  }
+
+  async load() {
+    const request = ++this.request;
+    const query = { member: this.folder, intervals: $("intervals").value, until: this.until, known: this.ledger?.version ?? "" };
+    let ledger = null, problem = "";
+    try {
+      const answer = await fetch(`/ledger?${new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null))}`);
+      if (answer.ok) ledger = await answer.json();
+      else problem = await answer.text();
+    } catch {
+      problem = "The page's server does not answer. Trying again.";
+    }
+    if (request !== this.request) return; // the user has changed the selection meanwhile
+    this.failed = Boolean(problem);
+    Object.assign($("problem"), { textContent: problem, hidden: !problem });
+    if (ledger !== null) {
+      this.ledger = ledger;
+      this.draw();
+    } else if (this.ledger !== null) this.drawSummary(); // the current interval changes with time alone
+  }
+
+  draw() {
+    const { ledger } = this;
+    if (ledger === null) return;
+    document.title = `${ledger.member} in ${ledger.network} · vicinal`;
+    $("title").textContent = `${ledger.member} in ${ledger.network}`;
+    $("facts").textContent = `one decision every ${ledger.interval} s · times in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`;
+    offer($("member"), ledger.folders, ledger.folder);
+    offer($("resource"), ledger.resources, ledger.resources[Math.max(0, $("resource").selectedIndex)]);
+    $("earlier").disabled = ledger.oldest === null || ledger.last - Number($("intervals").value) < ledger.oldest;
+    $("later").disabled = this.until === null;
+    const { confirmed, unconfirmed, fallback, due, pending } = ledger.totals;
+    const totals = [
+      ...(ledger.resources.length || due ? [[due < 0 ? "receives in total" : "owes in total", Math.abs(due)]] : []),
+      ...(pending ? [["due if confirmed later", pending]] : []),
+      ["confirmed", confirmed], ["unconfirmed", unconfirmed], ["fallback", fallback],
+    ];
+    $("numbers").replaceChildren(...totals.map(([name, value]) => {
+      const made = element("div");
+      made.append(element("b", Number.isInteger(value) ? value.toLocaleString("en") : amount(value)), element("span", name));
+      return made;
+    }));
+    this.drawSummary();
+    const scrolled = scrollY;
+    this.charts.draw(ledger, $("resource").selectedIndex);
+    this.drawTable();
+    scrollTo(0, scrolled);
+    document.body.dataset.updates = String(++this.updates);
+  }
+
+  // Show the decision in force, or say why there is none.
+  drawSummary() {
+    const { latest, interval, simulated, totals, member, resources } = this.ledger;
+    const number = Math.floor(Date.now() / 1000 / interval);
+    const [current, next] = [number, number + 1].map((k) => latest.find((decision) => decision.number === k));
+    const newest = latest.at(-1);
+    let look = ["…", "live"], title = "No decision yet", text = "", badge = ["live", "live"];
+    if (simulated) {
+      look = ["≈", "live"];
+      title = `In this study, ${member} ${resources.length || totals.due ? money(totals.due) : `confirmed ${totals.confirmed} decisions`}`;
+      text = `It runs from ${moment(this.ledger.oldest * interval)} to ${moment(newest.start + interval)}.`;
+      badge = ["study", "kept"];
+    } else if (current !== undefined) {
+      look = LOOKS[current.status];
+      title = `Now: ${this.describe(current)}`;
+      text = [current.reason, next && `From ${clock(next.start)}: ${this.describe(next)}`].filter(Boolean).join(". ");
+    } else if (next !== undefined) {
+      title = `From ${clock(next.start)}: ${this.describe(next)}`;
+      text = next.reason ?? "";
+    } else if (newest !== undefined) {
+      look = ["!", "cut"];
+      title = "The agent has recorded no decision for this interval";
+      text = `The last one is for ${moment(newest.start)}.${resources.length ? " Without a decision, a device follows its fallback share." : ""}`;
+      badge = ["not running", "cut"];
+    }
+    if (this.failed) badge = ["not connected", "cut"];
+    Object.assign($("badge"), { textContent: badge[0], className: `badge ${badge[1]}`, hidden: false });
+    Object.assign($("now"), { className: `card verdict ${look[1]}`, hidden: false });
+    for (const [selector, content] of [[".sign", look[0]], ["h2", title], ["p", text]]) {
+      const target = $("now").querySelector(selector);
+      if (target.textContent !== content) target.textContent = content; // keep the user's selection
+    }
+  }
+
+  describe(decision) {
+    const k = $("resource").selectedIndex;
+    const { resources } = this.ledger;
+    const confirmed = decision.status === "confirmed";
+    const parts = resources.length
+      ? [`limit ${amount(decision.limit[k])}${resources.length > 1 ? ` of ${resources[k]}` : ""}`, ...(confirmed ? [`price ${amount(decision.price[k])}`] : [])]
+      : Object.entries(decision.outcome).slice(0, 4).map(([name, value]) => `${name} ${amount(value)}`);
+    return [...parts, confirmed ? `confirmed by ${decision.members} members` : decision.status].join(", ");
+  }
+
+  drawTable() {
+    const { ledger } = this;
+    const k = $("resource").selectedIndex;
+    const columns = ledger.resources.length
+      ? [...["share", "limit", "price"].map((name) => [name, (d) => d[name][k]]), ["payment", (d) => (d.status === "fallback" ? null : d.payment)]]
+      : listOutcomes(ledger).map((name) => [name, (d) => d.outcome[name]]);
+    const rows = [];
+    for (const d of ledger.decisions) {
+      const note = [d.tag, d.reason, d.late && "confirmed late"].filter(Boolean).join("; ");
+      const cells = [d.status, ...columns.map(([, value]) => amount(value(d))), String(d.members || ""), note];
+      const last = rows.at(-1);
+      const next = last === undefined ? d.number : last.number + last.count;
+      if (next < d.number) rows.push({ number: next, count: d.number - next, cells: ["offline", ...columns.map(() => ""), "", "the agent recorded nothing"] });
+      if (next === d.number && $("changes").checked && JSON.stringify(last?.cells) === JSON.stringify(cells)) last.count += 1;
+      else rows.push({ number: d.number, count: 1, cells });
+    }
+    const line = (tag, cells) => {
+      const row = element("tr");
+      row.append(...cells.map((text, j) => Object.assign(element(tag, text), { className: j === 0 || j === 2 ? "text" : j === cells.length - 1 ? "text note" : "" })));
+      return row;
+    };
+    $("decisions").tHead.replaceChildren(line("th", ["from", "intervals", "status", ...columns.map(([name]) => (name === "payment" ? "payment per interval" : name)), "members", "note"]));
+    $("decisions").tBodies[0].replaceChildren(...rows.slice(-MOST_ROWS).reverse().map(({ number, count, cells }) => {
+      const row = line("td", [moment(number * ledger.interval), String(count), ...cells]);
+      row.cells[2].classList.add(cells[0] === "confirmed" ? "good" : "bad");
+      return row;
+    }));
+    $("omitted").textContent = rows.length > MOST_ROWS ? `the newest ${MOST_ROWS} of ${rows.length} rows; vicinal ledger --csv exports all` : "";
+  }
+}
+
+// Fill a menu, and hide it unless there is a choice. An unchanged menu is left alone, because it may be open.
+function offer(menu, names, chosen) {
+  if (JSON.stringify([...menu.options].map(({ value }) => value)) !== JSON.stringify(names)) {
+    menu.replaceChildren(...names.map((name) => new Option(name, name)));
+  }
+  if (names.length && menu.value !== chosen) menu.value = chosen ?? names[0];
+  menu.parentElement.hidden = names.length < 2;
+}
+
+const page = new LedgerPage();
+await page.load();
+document.body.dataset.ready = "1";
+(async () => {
+  for (;;) {
+    await new Promise((resolve) => setTimeout(resolve, POLL));
+    if (!document.hidden) await page.load();
+  }
+})();
