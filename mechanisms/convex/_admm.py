@@ -52,10 +52,11 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
         if task.soft:  # a small overload must be accurate relative to itself
             allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
-            own, total = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
+            own, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
-            if total is not None and abs(total) + slack <= allowed:
-                state = replace(state, status="optimal", gap=abs(total) + slack, verified=own <= allowed)
+            # Rounding can make a regret negative, and so hide another agent's regret in the total.
+            if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
+                state = replace(state, status="optimal", gap=gap, verified=own <= allowed)
         # The duality gap is known only at the end. Until then, ADMM's residual takes its place in the record.
         error = (
             state.gap / state.turnover
@@ -72,7 +73,7 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
                 # the violated limits as far as it can. If a weighted violation remains, the problem is
                 # infeasible. The weights are the direction in which the prices diverge in that case.
                 direction = excess / squares / largest(np.abs(excess / squares))
-                _, relief = yield from _sum_regrets(
+                _, relief, _ = yield from _sum_regrets(
                     program.scale_cost(0.0), state.z, task.coefficients @ direction
                 )
                 if relief is not None and (direction * excess).sum() - relief > task.tolerance * largest(
@@ -84,8 +85,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
 
 def _sum_regrets(
     program: Program, z: Array, price: Array
-) -> Generator[Wave, Reply, tuple[float, float | None]]:
-    """Return this agent's regret and the total regret of all agents.
+) -> Generator[Wave, Reply, tuple[float, float | None, float]]:
+    """Return this agent's regret, the total regret of all agents, and the total of the positive regrets.
 
     Regret is what an agent would save by switching from its schedule ``z`` to its best response to ``price``.
     The total is None if any agent's solver failed.
@@ -96,8 +97,8 @@ def _sum_regrets(
         if best.solved
         else 0.0
     )
-    (total,), (failed,) = yield Wave([np.array([own])], [float(not best.solved)])
-    return own, None if failed else float(total[0])
+    (totals,), (failed,) = yield Wave([np.array([own, max(own, 0.0)])], [float(not best.solved)])
+    return own, None if failed else float(totals[0]), float(totals[1])
 
 
 def _weigh_history(sums: list[Array]) -> list[Array]:
@@ -207,7 +208,8 @@ class _Splitting:
         scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
         dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
         factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
-        if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e6:
+        # The range is wide because a large fixed load makes the first penalty far too small.
+        if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e12:
             return False
         self.state = self.state + self.weights * new * (1 / factor - 1)
         self.total = self.total + self.squares * new * (1 / factor - 1)

@@ -86,8 +86,13 @@ class Planner:
             - self.share(agent, self.limits.worth(price))
         )
 
-    def solve(self) -> dict[str, Array] | None:
-        """Return the normalised schedules with the least total cost, or None if the solver finds none."""
+    def solve(self, turnover: float = math.inf) -> dict[str, Array] | None:
+        """Return the normalised schedules with the least total cost, or None if the solver finds none.
+
+        The solver's tolerance is absolute, so ``turnover`` caps the unit of money. Otherwise a prohibitive
+        cost that nobody pays would hide all other costs.
+        """
+        money = min(self.units.money, turnover)
         programs = [task.program for task in self.tasks.values()]
         unit = self.units.size / self.members[:, None]
         fixed = self.sum_loads({i: 0 * units for i, units in self.unit.items()})
@@ -107,11 +112,11 @@ class Planner:
             clarabel.NonnegativeConeT(int(above.sum() + below.sum())),
         ]
         minimum = prepare_conic(
-            sparse.block_diag([sparse.coo_matrix(np.triu(p.P)) for p in programs]) / self.units.money,
+            sparse.block_diag([sparse.coo_matrix(np.triu(p.P)) for p in programs]) / money,
             sparse.vstack([shared, private]),
             np.concatenate([shrink * bounds, *(side for p in programs for side in (p.b, p.h))]),
             cones + [cone for p in programs for cone in list_cones(p)],
-        )(np.concatenate([p.q for p in programs]) / self.units.money)
+        )(np.concatenate([p.q for p in programs]) / money)
         parts = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
         return dict(zip(self.tasks, parts, strict=True)) if minimum.solved else None
 

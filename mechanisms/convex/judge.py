@@ -62,6 +62,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     """Return the outcome of a finished run, with its cost, constraint violation and regret."""
     outcome, results = _Outcome(run.game, run.results), run.results
     planner, status = outcome.planner, outcome.first["status"]
+    if not all(result["satisfied"] for result in results.values()):  # an agent rejected the root's verdict
+        status = "stalled"
     numbers = {
         "status": status,
         "price_rule": next(iter(run.game.private.values()))["rule"],
@@ -77,7 +79,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     }
     if status == "infeasible":
         return numbers | _explain_overload(outcome, numbers["tolerance"])
-    best = planner.solve()
+    best = planner.solve(outcome.turnover)
     gains = [outcome.costs[i] + results[i]["tax"] - planner.least_outlay(i, outcome.price) for i in results]
     return numbers | {
         "optimal_cost": best and math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items()),
@@ -103,7 +105,8 @@ def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
     rows = outcome.by_limit(np.abs(multipliers) > _IN_CONFLICT)
     conflict = {name: np.flatnonzero(row).tolist() for name, row in rows.items() if any(row)}
     places = "; ".join(
-        f"{name} in periods {', '.join(map(str, periods))}" for name, periods in conflict.items()
+        f"{name} in period{'s' * (len(periods) > 1)} {', '.join(map(str, periods))}"
+        for name, periods in conflict.items()
     )
     reason = f"the least overload is {above * planner.hours:.6g} units of energy, at {places}"
     return {

@@ -110,10 +110,26 @@ def test_a_stall_is_never_optimal(overrides):
     assert "no solution after" in result.stalled
 
 
-def test_extreme_costs_give_the_optimum_or_a_stall():
-    result = run(STREET, {"environment.agents.house": {"device": "generator", "high": 5, "linear": 1e9}})
-    assert result.status == "stalled" or result.cost == pytest.approx(3.1, abs=1e-4)
-    assert not (result.stalled and result.passed)
+@pytest.mark.parametrize(("rule", "cost"), [("newton", 1e9), ("admm", 1e5)])
+def test_a_prohibitive_cost_that_nobody_pays_leaves_the_optimum_unchanged(rule, cost):
+    supply = {
+        "grid": {"device": "generator", "high": 10, "linear": [0.3, 0.1, 0.2]},
+        "shedding": {"device": "generator", "high": 100, "linear": cost},
+    }
+    agents = {i: own["device"] for i, own in load(STREET).utilities.items()} | supply
+    environment = {"periods": 3, "limits": {"balance": {"equal": 0}}, "agents": agents}
+    result = run(instances.scenario(environment, rule))
+    assert result.verdict == "kept"
+    assert (result.cost, result.optimal_cost) == pytest.approx((5.1, 5.1), abs=2e-5)
+
+
+def test_admm_adapts_its_penalty_to_a_large_fixed_load():
+    base = 3e4
+    house = [base + power for power in (4, 1, 2)]
+    overrides = {"environment.agents.house.power": house, UPPER: base + 10, "mechanism.prices": "admm"}
+    result = run(STREET, overrides)
+    assert result.verdict == "kept"
+    assert result.cost == pytest.approx(5.1 + 0.6 * base, rel=2e-6)
 
 
 def test_equal_agents_get_equal_schedules():

@@ -110,7 +110,7 @@ def test_an_agent_rejects_a_schedule_that_the_root_wrongly_calls_optimal(monkeyp
 
     monkeypatch.setattr(_newton._InteriorPoint, "_clear_bids", hide_gap)
     result = run()
-    assert not result.passed
+    assert (result.status, result.passed) == ("stalled", False)
     assert "is not its best at the final prices" in result.stalled
 
 
