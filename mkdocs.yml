@@ -160,6 +160,8 @@ nav:
       - Work in a notebook: notebooks.md
   - Standing networks:
       - Run a standing network: standing.md
+      - Try one in containers: standing-demo.md
+      - Study a day: standing-study.md
       - Guarantees of standing networks: standing-guarantees.md
       - Mechanisms in standing networks: standing-mechanisms.md
       - Connect Home Assistant: home-assistant.md

@@ -312,7 +312,9 @@ def _check_vicinal(arguments: list[str], folder: Path) -> None:
             continue
         data = tomllib.loads(path.read_text("utf-8"))
         apply(data, overrides)
-        if data["topology"].get("agents", 0) > MANY:
+        if "decisions" in data:
+            load_network(path, [each for each in overrides if not each.startswith("inputs.")])
+        elif data["topology"].get("agents", 0) > MANY:
             Scenario.model_validate({"name": path.stem, **data})
         else:
             load_scenario(path, overrides, seed)

@@ -7,6 +7,7 @@ import threading
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface._standing_bids import take_fingerprint
 from vicinal.node._standing.ledger import Ledger, LedgerError
 from vicinal.node._standing.limits import KEPT
 from vicinal.runner._standing.outcomes import extract_outcome
@@ -79,28 +80,29 @@ class LedgerView:
         if name is None or name not in files:
             raise UserError(f"{self.folder}: has no ledger{f' of {name}' if name else ''}")
         file, intervals = files[name], min(max(intervals, 1), MOST_INTERVALS)
-        main, log = file_version(file), file_version(file.with_name(f"{file.name}-wal"))
-        version = f"{hash((main, log[2:] > (0,) and log, name, intervals, until, *files)):x}"
-        if version == known:
-            return None
         try:
             with self._lock, Ledger.read(file) as ledger:
-                found = self._describe(ledger, file, main[:1], intervals, until)
+                found = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
+                # Any change of an older entry is a late outcome, which also changes the totals.
+                version = take_fingerprint(found, intervals)
+                if version == known:
+                    return None
+                labels, last = ledger.load_labels(), found["last"]
+                decisions = [
+                    _describe_decision(each, labels) for each in ledger.decisions(last - intervals + 1, last)
+                ]
         except LedgerError as error:
             raise UserError(str(error)) from None
-        return {"version": version, "folders": list(files), "folder": name, **found}
+        return {**found, "version": version, "decisions": decisions}
 
-    def _describe(
-        self, ledger: Ledger, file: Path, inode: object, intervals: int, until: int | None
-    ) -> dict[str, Any]:
+    def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
         latest, labels = ledger.latest(KEPT), ledger.load_labels()
         oldest = next(ledger.decisions(), None)
         newest = latest[-1].number if latest else 0
         # A replaced ledger may reuse the inode, but it then begins with another decision.
-        identity = inode, oldest and oldest.number
+        identity = file_version(file)[:1], oldest and oldest.number
         if file not in self._totals or self._totals[file][0] != identity:
             self._totals[file] = identity, _RunningTotals()
-        last = newest if until is None else min(until, newest)
         return {
             "network": ledger.network,
             "member": ledger.member,
@@ -110,11 +112,8 @@ class LedgerView:
             "simulated": bool(latest) and not ledger.load_state(),
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
-            "last": last,
+            "last": newest if until is None else min(until, newest),
             "latest": [_describe_decision(each, labels) for each in latest],
-            "decisions": [
-                _describe_decision(each, labels) for each in ledger.decisions(last - intervals + 1, last)
-            ],
         }
 
 

@@ -1,0 +1,42 @@
+"""Networks and tables for the tests of studies."""
+
+import json
+
+import pytest
+
+from tests.mechanisms.standing.support import START, ring
+from vicinal.runner.commands._standing import study as command
+from vicinal.runner.commands.cli import main
+
+HOUR = 3600
+MIDNIGHT = START - 18 * HOUR  # 2027-01-05T00:00Z
+UTC_DAY = {"date": "2027-01-05", "timezone": "UTC"}
+GOODS = {
+    "environment": {"capacities": [10.0]},
+    "mechanism": {"name": "summary"},
+    "topology": ring("ab"),
+    "fallback": {"a": 6, "b": 4},
+    "decisions": {"interval": HOUR, "guard": 36},
+}
+CARS = GOODS | {
+    "environment": {"kind": "convex", "periods": 4, "limits": {"grid": {"upper": 10}}},
+    "mechanism": {"name": "clearing"},
+}
+
+
+@pytest.fixture
+def study(tmp_path, capsys, monkeypatch):
+    """Return a function that runs a study without its figure, and returns the exit code and the summary."""
+
+    def run(network, table, *options, plot=False):
+        if not plot:
+            monkeypatch.setattr(command, "draw_study", lambda *arguments: None)
+        (tmp_path / "net.json").write_text(json.dumps(network))
+        (tmp_path / "day.csv").write_text(table)
+        files = [str(tmp_path / "net.json"), "--inputs", str(tmp_path / "day.csv")]
+        times = [f"--set=inputs.{key}={value}" for key, value in UTC_DAY.items()]
+        code = main(["run", *files, "--virtual", "--json", "--out", str(tmp_path / "out"), *times, *options])
+        output = capsys.readouterr()
+        return code, json.loads(output.out) if output.out else output.err
+
+    return run
