@@ -6,22 +6,31 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, invalid, listed, shown
+from vicinal.interface.errors import invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
-from vicinal.topologies.files._tabular import IDENTIFIER, REMARK, SUMMARY, WITH_UNIT, split_table
+from vicinal.mechanisms.apex._form import (
+    GRID,
+    find_voters,
+    holds_dates,
+    is_answer,
+    pad_rows,
+    split_form,
+    table_error,
+)
+from vicinal.topologies.files._tabular import REMARK, SUMMARY, WITH_UNIT, fold
 from vicinal.topologies.files.amounts import _detect_mark, _marks, amount
-from vicinal.topologies.files.sheet import Unreadable, counted
+from vicinal.topologies.files.sheet import counted
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.topologies.files.cells import Rows
 
-# Headers of columns that identify the voter, in order of preference.
-_VOTER = (
-    re.compile(r"agent", re.I),
-    re.compile(r"((full|your|user) ?)?name|voter|respondent|participant", re.I),
-    IDENTIFIER,
+# A point of a rating scale with its label, such as "5 - Love it" or "1 (poor)".
+_LABELLED = re.compile(r"(-?\d+)(?: [-\u2013] | ?[:=] ?| \()[^\W\d]\D*")
+# The scores of the marks in an approval table.
+_MARKS = dict.fromkeys(("x", "yes", "y", "true", "\u2713", "\u2714"), "1") | dict.fromkeys(
+    ("no", "n", "false", "-", ""), "0"
 )
 _SELECT = "environment.columns = [...] to name the columns that hold scores"
 
@@ -60,52 +69,49 @@ def parse_table(
     names = tuple(header[k] for k in scored)
     if len(names) < 2 or len(set(names)) < len(names):
         got = f"{file}: got scores for {listed(names) or 'nothing'}"
-        raise _error(got, "at least 2 columns of numbers under a header of names, all different")
-    rest = [k for k in range(len(header)) if k not in scored and any(cells[k] for _, cells in body)]
-    candidates = [k for pattern in _VOTER for k in rest if pattern.fullmatch(header[k])]
-    if 0 in rest and not REMARK.fullmatch(header[0]) and len({cells[0] for _, cells in body}) == len(body):
-        candidates.append(0)
-    voter = candidates[0] if candidates else None
-    notes += [f"column {shown(header[k] or k + 1)} is not read as scores" for k in rest if k != voter]
-    seen = set()
+        raise table_error(got, "at least 2 columns of numbers under a header of names, all different")
+    rest = [k for k in range(len(header)) if k not in scored]
     for line, cells in body:
         if summary := next((cells[k] for k in rest if k < scored[0] and SUMMARY.fullmatch(cells[k])), None):
-            raise _error(f"{file}, line {line}: got a row {shown(summary)}", "only rows of voters")
-        if voter is not None:
-            if not cells[voter] or cells[voter] in seen:
-                got = f"{file}, line {line}: got {shown(cells[voter])} in column {shown(header[voter])}"
-                raise _error(got, "a different name in every row")
-            seen.add(cells[voter])
-    scores = _scores(
-        file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator, decimal
-    )
+            raise table_error(f"{file}, line {line}: got a row {shown(summary)}", "only rows of voters")
+    voters = find_voters(file, header, body, scored)
+    for k in rest:
+        if not any(cells[k] for _, cells in body):
+            if header[k] and is_answer(header[k], ()):
+                notes.append(f"column {shown(header[k])} is empty and is not an alternative")
+        elif k not in voters.columns:
+            notes.append(f"column {shown(header[k] or k + 1)} is not read as scores")
+    rows = [(line, [cells[k] for k in scored]) for line, cells in body]
+    scores = _scores(file, names, _convert_words(rows, notes), notes, separator, decimal)
     if columns is None:
         _refuse_identifiers(file, names, scores)
-    voters = ["" if voter is None else cells[voter] for _, cells in body]
-    rows = tuple(zip(voters, scores, strict=True))
-    return ScoreTable(names, rows, "" if voter is None else header[voter], tuple(notes))
+    voter_column = header[voters.columns[0]] if voters.columns else ""
+    return ScoreTable(names, tuple(zip(voters.names, scores, strict=True)), voter_column, tuple(notes))
+
+
+def holds_numbers(cells: Sequence[str]) -> bool:
+    """Return whether any cell is a number, possibly with a unit or a label."""
+    return any(_marks(cell) or WITH_UNIT.fullmatch(cell) for cell in cells)
+
+
+def holds_marks(cells: Sequence[str]) -> bool:
+    """Return whether the cells hold marks of approval, such as "x" or "Yes", and nothing else."""
+    return any(cells) and all(cell.casefold() in _MARKS for cell in cells)
 
 
 def _split(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
-    """Split CSV text into its header, data rows and cell separator. Short rows are padded with
-    empty cells.
+    """Split CSV text into its header, data rows and cell separator. Only remarks may be missing at the end of
+    a row.
     """
-    try:
-        header, body, separator = split_table(text, notes)
-    except Unreadable as error:
-        raise _error(f"{file}, {error}", "a CSV file") from None
-    while body and SUMMARY.fullmatch(label := next(filter(None, body[-1][1]))):
-        notes.append(f"line {body.pop()[0]} ({label}) is left out")
-    if not body:
-        raise _error(f"{file}: no voters", "a line of at least 2 names, then one line for each voter")
-    while not header[-1]:
+    header, body, separator = split_form(file, text, notes)
+    while header and not header[-1]:
         header.pop()
     needed = max((k for k, name in enumerate(header, 1) if not REMARK.fullmatch(name)), default=0)
     for line, cells in body:
         if len(cells) < needed or any(cells[len(header) :]):
             got = f"{file}, line {line}: got {counted(len(cells), 'cell')}"
-            raise _error(got, f"{len(header)}, one for each of {listed(header)}")
-    return header, [(line, cells + [""] * (len(header) - len(cells))) for line, cells in body], separator
+            raise table_error(got, f"{len(header)}, one for each of {listed(header)}")
+    return header, pad_rows(header, body), separator
 
 
 def _select(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
@@ -118,19 +124,41 @@ def _select(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
 
 def _detect(file: str, header: list[str], body: Rows) -> list[int]:
     """Return the indices of the score columns."""
-    scored = []
-    for k, name in enumerate(header):
-        filled = [cells[k] for _, cells in body if cells[k]]
-        numbers = [bool(_marks(cell) or WITH_UNIT.fullmatch(cell)) for cell in filled]
-        if any(pattern.fullmatch(name) for pattern in (*_VOTER, REMARK)) or (filled and not any(numbers)):
-            continue
-        # Skip an unnamed column that is the index of a data frame or an empty spacer.
-        if not name and (k == 0 or not filled):
-            continue
-        if not name or SUMMARY.fullmatch(name):
-            raise _error(f"{file}: column {shown(name or k + 1)} may not be an alternative", _SELECT)
-        scored.append(k)
+    columns = {k: [cells[k] for _, cells in body] for k in range(len(header))}
+    # An unnamed first column is the index of a data frame.
+    answers = {k: cells for k, cells in columns.items() if (k or header[k]) and is_answer(header[k], cells)}
+    scored = [k for k, cells in answers.items() if holds_numbers(cells)]
+    # Beside numbers, a column of "Yes" answers another question, such as one about consent.
+    scored = scored or [k for k, cells in answers.items() if holds_marks(cells)]
+    grids: dict[str, list[int]] = {}
+    for k, cells in answers.items():
+        if (k in scored or not any(cells)) and (match := GRID.fullmatch(header[k])):
+            grids.setdefault(match[1], []).append(k)
+    grids = {question: grid for question, grid in grids.items() if len(set(grid) & set(scored)) > 1}
+    # Timestamps show that the table is a form's export. Elsewhere "Monday [am]" is just a name.
+    if grids and any(map(holds_dates, columns.values())):
+        if len(grids) > 1:
+            questions = listed([shown(question.strip()) for question in grids])
+            raise table_error(f"{file}: got the questions {questions}", _SELECT)
+        # The other columns answer other questions, except a matching's score for staying alone.
+        return sorted([*grids.popitem()[1], *(k for k in scored if fold(header[k]) == "alone")])
+    for k in scored:
+        if not header[k] or SUMMARY.fullmatch(header[k]):
+            raise table_error(
+                f"{file}: column {shown(header[k] or k + 1)} may not be an alternative", _SELECT
+            )
     return scored
+
+
+def _convert_words(body: Rows, notes: list[str]) -> Rows:
+    """Replace marks of approval and labelled points of a scale by their numbers."""
+    if holds_marks([cell for _, cells in body for cell in cells]):
+        notes.append("marks such as x or yes are read as 1, and the other cells as 0")
+        return [(line, [_MARKS[cell.casefold()] for cell in cells]) for line, cells in body]
+    labelled = {cell: match[1] for _, cells in body for cell in cells if (match := _LABELLED.fullmatch(cell))}
+    if labelled:
+        notes.append(f"cells such as {shown(min(labelled))} are read as their numbers")
+    return [(line, [labelled.get(cell, cell) for cell in cells]) for line, cells in body]
 
 
 def _scores(
@@ -143,7 +171,7 @@ def _scores(
         )
     except ValueError as error:
         expected = 'one decimal mark, which environment.decimal = "." or "," can state'
-        raise _error(f"{file}: {error}", expected) from None
+        raise table_error(f"{file}: {error}", expected) from None
     values: dict[str, float] = {}
     empty = []
     for line, cells in body:
@@ -153,11 +181,11 @@ def _scores(
             elif cell not in values:
                 got = f"{file}, line {line}: got {shown(cell)} in column {shown(name)}"
                 if not _marks(cell):
-                    raise _error(got, f"a number, or {_SELECT}")
+                    raise table_error(got, f"a number, or {_SELECT}")
                 try:
                     values[cell] = amount(cell, point)
                 except ValueError:
-                    raise _error(got, f"a finite number with the decimal mark {shown(point)}") from None
+                    raise table_error(got, f"a finite number with the decimal mark {shown(point)}") from None
     values[""] = min([0.0, *values.values()])
     if empty:
         notes.append(f"{counted(len(empty), 'empty cell')} read as {values['']:g} (first: {empty[0]})")
@@ -178,8 +206,6 @@ def _refuse_identifiers(file: str, names: Sequence[str], scores: Sequence[Sequen
         others = max(sizes[:k] + sizes[k + 1 :])
         counts = k == 0 and all(value == column[0] + row for row, value in enumerate(column))
         if (counts and (len(column) > 4 or column[0] > others)) or min(column) > 10.0 * others > 0.0:
-            raise _error(f"{file}: column {shown(names[k])} may hold voters' numbers, not scores", _SELECT)
-
-
-def _error(got: str, expected: str) -> Invalid:
-    return invalid("environment.file", got, expected)
+            raise table_error(
+                f"{file}: column {shown(names[k])} may hold voters' numbers, not scores", _SELECT
+            )

@@ -30,9 +30,11 @@ MOST_CELLS = 4_000_000  # This is the maximum number of cells in a worksheet.
 REMARK = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
 SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
 IDENTIFIER = re.compile(
-    r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I
+    r"(.+[ _-]|voter|user|student|response)?id|(.+[ _-])?(nr\.?|no\.|number)|#|index|unnamed: 0", re.I
 )
-WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
+# A date or a time of day, in any common order and with any suffix, such as "AM GMT+1".
+DATE = re.compile(r"(\d{4}|\d\d?)([-/.])\d\d?\2(\d{4}|\d\d?)([ T,].*)?|\d\d?:\d\d.*")
+WITH_UNIT = re.compile(rf"(?!(?:{DATE.pattern})\Z)\W*\d[\d.,]*(\D*|/\d+)")
 # A table's header may have two rows, as in "From,To" above "Bus,Bus". This pattern matches the second-row
 # labels of columns that hold names.
 SUBHEADING = re.compile(r"-?|[(\[]\D*[)\]]|units?|name|id|no\.?|number|good|link|resource|bus|node", re.I)

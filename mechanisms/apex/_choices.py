@@ -1,0 +1,166 @@
+"""Read rankings from a table whose cells hold words: the names of choices, or places such as "2nd"."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import listed, shown
+from vicinal.mechanisms.apex._form import find_voters, is_answer, pad_rows, split_form, table_error
+from vicinal.mechanisms.apex._score_table import holds_marks, holds_numbers
+from vicinal.mechanisms.apex.ballots import Ballots
+from vicinal.topologies.files._tabular import fold
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.topologies.files.cells import Rows
+
+_ORDINALS = ("first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth")
+_WORDS = "|".join(_ORDINALS)
+_CHOICE = re.compile(
+    rf"\b({_WORDS}|\d\d?)(?:st|nd|rd|th|\.)?[ _](?:choice|preference)|(?:choice|preference)[ _#]*(\d\d?)\b"
+)
+_PLACE = re.compile(rf"({_WORDS})|(\d\d?)(?:st|nd|rd|th)")
+
+# One voter's groups of equally good choices, best first.
+Ranking = list[list[str]]
+
+
+def parse_choices(
+    file: str, text: str, selected: Sequence[str] | None, cells: str | None
+) -> tuple[Ballots, list[str]] | None:
+    """Return the rankings in a table and the voters' names, or None if the table holds numbers or marks.
+
+    Args:
+        selected: the headers of the columns that hold preferences; None detects them.
+        cells: whether several names in one cell are in order ("ranks") or equally good ("scores").
+
+    Raises:
+        Invalid: naming the line or column that is malformed or ambiguous.
+    """
+    notes: list[str] = []
+    header, body, _ = split_form(file, text, notes)
+    body = pad_rows(header, body)
+    if selected and any(header.count(name) != 1 for name in selected):
+        return None  # the reader of scores reports it
+    columns = {k: [row[k] for _, row in body] for k in range(len(header))}
+    columns = {
+        k: column
+        for k, column in columns.items()
+        if (header[k] in selected if selected else is_answer(header[k], column))
+    }
+    filled = {k: column for k, column in columns.items() if any(column)}
+    places = [k for k, column in filled.items() if all(_parse_place(cell) for cell in column if cell)]
+    numbers = any(map(holds_numbers, filled.values())) or sum(map(holds_marks, filled.values())) > 1
+    names: list[str] = []
+    if len(places) > 1:
+        used, names = places, [header[k] for k in places]
+        rankings = [_rank_by_place({header[k]: row[k] for k in used}) for _, row in body]
+        notes.append(f"the columns {listed(names)} give each agent's place for that choice")
+    elif (used := _find_choice_columns(file, header, columns)) and not (selected and numbers):
+        rankings = [[[row[k]] for k in used if row[k]] for _, row in body]
+        notes.append(f"the columns {listed([header[k] for k in used])} name each agent's choices, best first")
+    elif numbers or not filled:
+        return None
+    else:
+        used = [k for k in filled if k not in find_voters(file, header, body, [max(filled)]).columns]
+        if len(used) > 1:
+            got = f"{file}: got no numbers, and text in the columns {listed([header[k] for k in used])}"
+            raise table_error(got, "scores as numbers, or --columns with the one column that names choices")
+        rankings = _split_lists(file, header[used[0]], filled[used[0]], cells, notes)
+    voters = find_voters(file, header, body, used)
+    unread = (
+        name
+        for k, name in enumerate(header)
+        if k not in (*used, *voters.columns) and any(row[k] for _, row in body)
+    )
+    notes += [f"column {shown(name)} is not read" for name in unread]
+    if not names:
+        names, rankings = _unify_spellings(rankings, body, notes)
+    if len(set(names)) < max(2, len(names)):
+        raise table_error(
+            f"{file}: got the choices {listed(names) or 'nothing'}", "at least 2, all different"
+        )
+    index = {name: k for k, name in enumerate(names)}
+    orders = tuple((1, tuple(tuple(index[name] for name in tie) for tie in each)) for each in rankings)
+    return Ballots(tuple(names), orders, notes=tuple(notes)), voters.names
+
+
+def _parse_place(cell: str) -> int:
+    """Return 2 for "2nd", "second" or "Second choice", and 0 for text that is not a place."""
+    match = _CHOICE.fullmatch(cell.lower()) or _PLACE.fullmatch(cell.lower())
+    return _parse_ordinal(match) if match else 0
+
+
+def _parse_ordinal(match: re.Match[str]) -> int:
+    word = match[1] or match[2]
+    return int(word) if word.isdecimal() else _ORDINALS.index(word) + 1
+
+
+def _rank_by_place(cells: Mapping[str, str]) -> Ranking:
+    places = {name: _parse_place(cell) for name, cell in cells.items() if cell}
+    return [[name for name in places if places[name] == place] for place in sorted(set(places.values()))]
+
+
+def _find_choice_columns(file: str, header: Sequence[str], columns: Mapping[int, object]) -> list[int]:
+    """Return the indices of columns such as "First choice" and "Choice 2", best first."""
+    rank = {k: _parse_ordinal(match) for k in columns if (match := _CHOICE.search(header[k].lower()))}
+    if len(set(rank.values())) < len(rank):
+        raise table_error(f"{file}: got the columns {listed([header[k] for k in rank])}", "one for each rank")
+    return sorted(rank, key=rank.__getitem__)
+
+
+def _split_lists(
+    file: str, name: str, column: Sequence[str], cells: str | None, notes: list[str]
+) -> list[Ranking]:
+    """Read the answers to one question: a single choice, ticked boxes, or a ranking such as "B;C;A;"."""
+    # A comma separates choices only if one of them also occurs in a different answer.
+    parts = Counter(part.strip() for cell in set(column) for part in set(cell.split(",")))
+    commas = not any(";" in cell for cell in column) and max(parts.values()) > 1
+    lists = [[*filter(None, map(str.strip, cell.split("," if commas else ";")))] for cell in column]
+    longest = max(lists, key=len)
+    if len(longest) < 2:
+        notes.append(f"column {shown(name)} names each agent's only choice")
+        return [[each] if each else [] for each in lists]
+    # Forms list ticked boxes in one order, so different orders of all choices are rankings.
+    reordered = (
+        len({frozenset(each) for each in lists if each}) == 1 < len({(*each,) for each in lists if each})
+    )
+    if cells is None and not reordered:
+        raise table_error(
+            f"{file}: column {shown(name)} lists several choices in a cell, such as {shown(longest)}",
+            "--cells ranks if the first is best, or --cells scores if they are equally good",
+        )
+    if cells == "scores":
+        notes.append(f"column {shown(name)} lists the choices that each agent approves of")
+        return [[each] if each else [] for each in lists]
+    notes.append(f"column {shown(name)} lists each agent's choices, best first")
+    return [[[choice] for choice in each] for each in lists]
+
+
+def _unify_spellings(
+    rankings: Sequence[Ranking], body: Rows, notes: list[str]
+) -> tuple[list[str], list[Ranking]]:
+    """Return the distinct choices, and the rankings with one spelling of each choice and no repetitions.
+
+    Typed answers that differ only in case, accents or final punctuation get the most frequent spelling.
+    """
+    counts = Counter(name for ranking in rankings for tie in ranking for name in tie)
+    usual: dict[str, str] = {}
+    spelling = {
+        name: usual.setdefault(fold(name).rstrip(".!,; "), name)
+        for name in sorted(counts, key=lambda name: (-counts[name], name))
+    }
+    notes += [f"{shown(name)} is read as {shown(other)}" for name, other in spelling.items() if name != other]
+    unified = []
+    for (line, _), ranking in zip(body, rankings, strict=True):
+        best: dict[str, int] = {}
+        for rank, tie in enumerate(ranking):
+            for name in tie:
+                best.setdefault(spelling[name], rank)
+        if len(best) < sum(map(len, ranking)):
+            notes.append(f"line {line} repeats a choice, which keeps its best rank")
+        unified.append([[name for name in best if best[name] == k] for k in sorted(set(best.values()))])
+    return list(usual.values()), unified

@@ -1,0 +1,139 @@
+"""Find the voters and the questions in a spreadsheet or an online form's export."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import Invalid, invalid, shown
+from vicinal.topologies.files._tabular import DATE, IDENTIFIER, REMARK, SUMMARY, fold, split_table
+from vicinal.topologies.files.sheet import Unreadable
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies.files.cells import Rows
+
+_AGENT = re.compile(r"agent", re.I)
+_FIRST_NAME = re.compile(r"(your |recipient )?(first|given|fore) ?name", re.I)
+_LAST_NAME = re.compile(r"(your |recipient )?(last |family |last|sur)name", re.I)
+_NAME = re.compile(
+    r"((full|user|student|voter) ?)?name:?|.*\byour (full )?name\W*"
+    r"|voter|respondent|participant|student|member|person|employee",
+    re.I,
+)
+_EMAIL = re.compile(r"(your |recipient )?e-?mail( address)?", re.I)
+_NAMING = (_AGENT, _FIRST_NAME, _LAST_NAME, _NAME, IDENTIFIER, _EMAIL)
+# Facts about a response or a respondent, which are never alternatives.
+_METADATA = re.compile(
+    r"(start|completion|last modified) time|total points|(your )?age|(zip|post(al)?) ?code", re.I
+)
+# Online forms export a grid question as several columns, each with a header "question [row]".
+GRID = re.compile(r"(.*)\[(.+)\]")
+
+
+@dataclass(frozen=True, slots=True)
+class Voters:
+    """The name in each row ("" if the table has none), and the columns that it was taken from."""
+
+    names: list[str]
+    columns: tuple[int, ...]
+
+
+def split_form(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
+    """Return the header, the rows of voters and the cell separator. Rows can be shorter than the header.
+
+    Raises:
+        Invalid: if the table is malformed or has no voters.
+    """
+    try:
+        header, body, separator = split_table(text, notes)
+    except Unreadable as error:
+        raise table_error(f"{file}, {error}", "a CSV file") from None
+    while body and SUMMARY.fullmatch(label := next(filter(None, body[-1][1]))):
+        notes.append(f"line {body.pop()[0]} ({label}) is left out")
+    if len(body) > 1 and body[1][1][0].startswith('{"ImportId"'):
+        header, body = _flatten_qualtrics(body, notes)
+    if not body:
+        raise table_error(f"{file}: no voters", "a line of at least 2 names, then one line for each voter")
+    return header, body, separator
+
+
+def _flatten_qualtrics(body: Rows, notes: list[str]) -> tuple[list[str], Rows]:
+    """Return the header and rows of a Qualtrics export, without the columns that describe the response.
+
+    Its three header rows hold codes, the questions' texts, and ids, which start with QID for questions.
+    """
+    (line, texts), (_, ids), *rows = body
+    kept = [k for k, (text, id_) in enumerate(zip(texts, ids, strict=False)) if "QID" in id_ or _names(text)]
+    notes.append(f"line {line} is read as the header of a Qualtrics export; its response data is not read")
+    header = [re.sub(r"^(.+?) - (.+)", r"\1 [\2]", texts[k]) for k in kept]
+    return header, [(at, [cells[k] if k < len(cells) else "" for k in kept]) for at, cells in rows]
+
+
+def pad_rows(header: Sequence[str], body: Rows) -> Rows:
+    """Add empty cells to the rows that are shorter than the header."""
+    return [(line, cells + [""] * (len(header) - len(cells))) for line, cells in body]
+
+
+def is_answer(name: str, cells: Sequence[str]) -> bool:
+    """Return whether a column with this header and these cells can hold preferences."""
+    if _names(name) or REMARK.fullmatch(name) or _METADATA.fullmatch(name):
+        return False
+    return not holds_dates(cells)
+
+
+def holds_dates(cells: Sequence[str]) -> bool:
+    """Return whether the cells hold dates or times, and nothing else."""
+    return any(cells) and all(DATE.fullmatch(cell) for cell in cells if cell)
+
+
+def _names(name: str) -> bool:
+    return any(pattern.fullmatch(name) for pattern in _NAMING)
+
+
+def find_voters(file: str, header: Sequence[str], body: Rows, answers: Sequence[int]) -> Voters:
+    """Return the voters' names. ``answers`` are the indices of the columns that hold preferences.
+
+    Raises:
+        Invalid: if a name is missing or repeated.
+    """
+    columns = _find_name_columns(header, body, answers)
+    names = [" ".join(cells[k] for k in columns).strip() for _, cells in body]
+    if not columns:
+        return Voters(names, ())
+    # Agent ids are case-sensitive, but "ann" after "Ann" is a second response of one person.
+    exact = _AGENT.fullmatch(header[columns[0]]) or IDENTIFIER.fullmatch(header[columns[0]])
+    seen: dict[str, int] = {}
+    for (line, _), name in zip(body, names, strict=True):
+        first = seen.setdefault(name if exact else name.casefold(), line)
+        if not name or first != line:
+            got = f"{file}, line {line}: got {shown(name)} in column {shown(header[columns[0]])}"
+            raise table_error(f"{got}, as in line {first}" if name else got, "a different name in every row")
+    return Voters(names, columns)
+
+
+def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]) -> tuple[int, ...]:
+    """Return the column that names the voters best, or those of first and last names, or none."""
+    others = {k: [cells[k] for _, cells in body] for k in range(len(header)) if k not in answers}
+    agent, first, last, name, identifier, email = (
+        [k for k, cells in others.items() if any(cells) and pattern.fullmatch(header[k])]
+        for pattern in _NAMING
+    )
+    if first and last and not agent and not name:
+        return first[0], last[0]
+    # Microsoft Forms fills this column with "anonymous" if it does not record addresses.
+    email = [k for k in email if all("@" in cell for cell in others[k])]
+    distinct = [
+        k
+        for k, cells in others.items()
+        if (k in (*first, *last) or (k < min(answers, default=1) and is_answer(header[k], cells)))
+        and len(set(map(fold, cells)) - {""}) == len(body)
+    ]
+    return tuple([*agent, *name, *identifier, *distinct, *email][:1])
+
+
+def table_error(got: str, expected: str) -> Invalid:
+    """Return an error in the file of preferences."""
+    return invalid("environment.file", got, expected)
