@@ -250,7 +250,9 @@ class _History:
     def _merge(self, cells: Mapping[str, Any], time: float) -> dict[str, Any]:
         """Apply a row to the cells so far, and return them as an input."""
         adapter, earlier = self.network.adapter, self._cells if time < self._expires else self._first
-        kind = {key: cells[key] for key in cells.keys() & {adapter.kind_key}}
+        # Spreadsheets capitalise words such as "vehicle".
+        kind = {key: fold(str(cells[key])) for key in cells.keys() & {adapter.kind_key}}
+        cells = {**cells, **(kind if _list_keys(adapter) else {})}
         kept = adapter.merge(self._nest(earlier), kind) if kind and earlier else None
         self._cells = {
             name: value

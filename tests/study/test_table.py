@@ -96,7 +96,7 @@ def test_empty_cells_keep_their_values_and_goods_are_matched_by_name(read):
 def test_clock_times_in_cells_belong_to_the_stay_that_has_not_ended(read):
     table = (
         "time,agent,device,power,energy,arrive,depart,measured\n"
-        "18:00,a,vehicle,11,5,17:30,7:00,18:00\n18:00,b,vehicle,11,5,1:00,7:00,19:00\n20:00,a,load,2,,,,\n"
+        "18:00,a,vehicle,11,5,17:30,7:00,18:00\n18:00,b,vehicle,11,5,1:00,7:00,19:00\n20:00,a,Load,2,,,,\n"
     )
     *cars, load = (update for _, _, update in read(table, CARS))
     hours = [[(car[key] - MIDNIGHT) / HOUR for key in ("arrive", "depart", "measured")] for car in cars]

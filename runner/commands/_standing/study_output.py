@@ -23,7 +23,8 @@ def format_summary(summary: Mapping[str, Any], *, everybody: bool) -> str:
     """
     start, end = (datetime.fromisoformat(summary[key]) for key in ("start", "end"))
     clock = "%Y-%m-%d %H:%M:%S" if start.second or end.second else "%Y-%m-%d %H:%M"
-    decisions = f"{summary['decisions']:,} decision{'s' * (summary['decisions'] != 1)}, one every {summary['interval']:g} s"
+    count = summary["decisions"]
+    decisions = f"{count:,} decision{'s' * (count != 1)}, one every {summary['interval']:g} s"
     lines = [f"{summary['network']}: {decisions}, from {start:{clock}} to {end:{clock}} ({start.tzname()})"]
     members = dict(list(summary["members"].items())[: None if everybody else _MOST_MEMBERS])
     several = len(summary["resources"]) > 1
