@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from vicinal.interface.direct import DirectMechanism
     from vicinal.interface.environment import Environment
     from vicinal.interface.errors import Invalid, invalid
+    from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import Amounts, FinishedRun, Game, Precheck, Workload
     from vicinal.interface.legend import Legend, Link, Quantity
     from vicinal.interface.mechanism import Mechanism
@@ -68,6 +69,7 @@ __all__ = [
     "Environment",
     "FairSharing",
     "FinishedRun",
+    "Footprint",
     "Game",
     "Heard",
     "Invalid",
@@ -78,6 +80,7 @@ __all__ = [
     "OutcomeSpec",
     "OutcomeTable",
     "Precheck",
+    "ProblemSize",
     "Protocol",
     "Quantity",
     "RecordedRun",
@@ -123,6 +126,7 @@ _EXPORTS = {
     "interface.direct": ("DirectMechanism",),
     "interface.environment": ("Environment",),
     "interface.errors": ("Invalid", "invalid"),
+    "interface.footprint": ("Footprint", "ProblemSize"),
     "interface.game": ("Amounts", "FinishedRun", "Game", "Precheck", "Workload"),
     "interface.legend": ("Legend", "Link", "Quantity"),
     "interface.mechanism": ("Mechanism",),

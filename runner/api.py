@@ -15,6 +15,7 @@ from vicinal.broker.transport import parse_url
 from vicinal.interface.nearest import did_you_mean
 from vicinal.node.protocol._user_code import locate
 from vicinal.node.utilities import UtilityError
+from vicinal.runner import _limits
 from vicinal.runner._blocking import run_blocking
 from vicinal.runner._execution import execute
 from vicinal.runner._platform import require_processes
@@ -38,10 +39,7 @@ if TYPE_CHECKING:
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-# Simulated runs with at least this many agents skip the simulated network and step the agents in turn
-# (lockstep). The simulated network is ten times slower: at about 300 microseconds per agent, one round would
-# take more than a second.
-LOCKSTEP_FROM = 4096
+LOCKSTEP_FROM = _limits.LOCKSTEP_FROM
 
 
 # A scenario or a graph; ``run`` lists the accepted types.
@@ -138,7 +136,8 @@ def run(
         seed: replaces the scenario's seed.
         options: the attributes of ``Options``.
     Raises:
-        vicinal.topologies.ScenarioError, UserError: if the scenario or the options are invalid.
+        vicinal.topologies.ScenarioError, UserError: if the scenario or the options are invalid, or the run
+            would exceed the available memory or the message size limit.
         RunFailed: if the run started but did not finish.
     """
     return run_blocking(
@@ -169,10 +168,12 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     changes = {name: value for name in own if (value := arguments.get(name)) is not None}
     if not changes.get("overrides"):
         changes.pop("overrides", None)
+    execution = _limits.Execution.from_options(chosen)
     if isinstance(source, LoadedScenario) and not changes:
         loaded = source
     else:
-        loaded = from_python.load(source, **changes)
+        with _limits.screening(execution):
+            loaded = from_python.load(source, **changes)
         # Issue the scenario's warnings only if this function loaded the scenario. A caller that passes a
         # loaded scenario has already seen them.
         for note in loaded.notes:
@@ -185,6 +186,18 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     if not (lockstep or chosen.virtual):
         require_processes()
         _require_importable(loaded)
+    _limits.require(loaded, execution, chosen.warn)
+    try:
+        return await _run_checked(loaded, broker, chosen, lockstep=lockstep)
+    except MemoryError:
+        pass  # leave the handler first, which releases the failed run's data
+    raise RunFailed(f"{loaded.path}: {_limits.OUT_OF_MEMORY}")
+
+
+async def _run_checked(
+    loaded: LoadedScenario, broker: Address | None, chosen: Options, *, lockstep: bool
+) -> Result:
+    """Run a scenario whose options and size have been checked."""
     foreseen = guarantee.require(loaded, chosen.warn)
     run_id = directory.new_run_id(str(loaded.spec.name))
     run_dir = directory.create(chosen.out, run_id)

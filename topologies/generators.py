@@ -13,6 +13,7 @@ import numpy as np
 from pydantic import Field
 
 from vicinal.interface.errors import Invalid, invalid, shown
+from vicinal.interface.footprint import ProblemSize
 from vicinal.interface.section import Section
 
 if TYPE_CHECKING:
@@ -48,6 +49,15 @@ class GraphGenerator(Section):
         """
         raise NotImplementedError
 
+    def _count(self) -> ProblemSize:
+        """Return lower bounds on the graph's size without generating it: by default, the size of a tree.
+
+        Raises:
+            Invalid: if the parameters contradict each other, or give too many edges.
+        """
+        agents = getattr(self, "agents", 0)
+        return _size(agents, agents - 1)
+
 
 class DeterministicGenerator(GraphGenerator):
     """A generator without randomness."""
@@ -71,6 +81,9 @@ class Tree(DeterministicGenerator):
     generator: Literal["tree"]
     agents: Agents
     branching: int = Field(ge=1, description="a whole number >= 1")
+
+    def _count(self) -> ProblemSize:
+        return _size(self.agents, self.agents - 1, min(self.branching, self.agents - 1))
 
     def draw(self, seed: int) -> nx.Graph:
         return _full_tree(self.branching, self.agents)
@@ -98,6 +111,10 @@ class ErdosRenyi(GraphGenerator):
     p: Probability
     seed: Seed = None
 
+    def _count(self) -> ProblemSize:
+        expected = self.p * self.agents * (self.agents - 1) / 2
+        return _size(self.agents, int(expected - 6 * expected**0.5))
+
     def draw(self, seed: int) -> nx.Graph:
         alone = self.agents * (1 - self.p) ** (self.agents - 1)
         if alone > HOPELESS:
@@ -120,10 +137,15 @@ class SmallWorld(GraphGenerator):
     p: float = Field(ge=0, le=1, description="a probability in [0, 1]")
     seed: Seed = None
 
-    def draw(self, seed: int) -> nx.Graph:
+    def _count(self) -> ProblemSize:
         if self.neighbours >= self.agents:
             raise _wrong("neighbours", self.neighbours, f"fewer than agents = {self.agents}")
-        _check_size("neighbours", self.neighbours, self.agents * (self.neighbours // 2))
+        edges = self.agents * (self.neighbours // 2)
+        _check_size("neighbours", self.neighbours, edges)
+        return _size(self.agents, edges)
+
+    def draw(self, seed: int) -> nx.Graph:
+        self._count()
         return _connected(
             lambda s: nx.watts_strogatz_graph(self.agents, self.neighbours, self.p, seed=s), seed, "p", self.p
         )
@@ -137,10 +159,15 @@ class ScaleFree(GraphGenerator):
     links: int = Field(default=2, ge=1, description="a whole number >= 1")
     seed: Seed = None
 
-    def draw(self, seed: int) -> nx.Graph:
+    def _count(self) -> ProblemSize:
         if self.links >= self.agents:
             raise _wrong("links", self.links, f"fewer than agents = {self.agents}")
-        _check_size("links", self.links, (self.agents - self.links) * self.links)
+        edges = (self.agents - self.links) * self.links
+        _check_size("links", self.links, edges)
+        return _size(self.agents, edges)
+
+    def draw(self, seed: int) -> nx.Graph:
+        self._count()
         return nx.barabasi_albert_graph(self.agents, self.links, seed=seed)
 
 
@@ -153,6 +180,9 @@ class RandomRegular(GraphGenerator):
     agents: Agents
     degree: int = Field(default=3, ge=2, description="a whole number >= 2")
     seed: Seed = None
+
+    def _count(self) -> ProblemSize:
+        return _size(self.agents, self.agents * self.degree // 2)
 
     def draw(self, seed: int) -> nx.Graph:
         if self.degree >= self.agents or self.degree * self.agents % 2:
@@ -192,6 +222,9 @@ class Star(DeterministicGenerator):
     generator: Literal["star"]
     agents: Agents
 
+    def _count(self) -> ProblemSize:
+        return _size(self.agents, self.agents - 1, self.agents - 1)
+
     def draw(self, seed: int) -> nx.Graph:
         return nx.star_graph(self.agents - 1)
 
@@ -201,6 +234,9 @@ class Complete(DeterministicGenerator):
 
     generator: Literal["complete"]
     agents: FewAgents
+
+    def _count(self) -> ProblemSize:
+        return _size(self.agents, self.agents * (self.agents - 1) // 2)
 
     def draw(self, seed: int) -> nx.Graph:
         return nx.complete_graph(self.agents)
@@ -212,6 +248,9 @@ class Grid(DeterministicGenerator):
     generator: Literal["grid"]
     rows: Side
     columns: Side
+
+    def _count(self) -> ProblemSize:
+        return _size(self.rows * self.columns, 2 * self.rows * self.columns - self.rows - self.columns)
 
     def draw(self, seed: int) -> nx.Graph:
         return nx.convert_node_labels_to_integers(
@@ -227,6 +266,9 @@ class DirectedRing(GraphGenerator):
     agents: FewAgents
     chords: int = Field(default=0, ge=0, description="a whole number >= 0")
     seed: Seed = None
+
+    def _count(self) -> ProblemSize:
+        return ProblemSize(self.agents, min(self.agents + self.chords, self.agents * (self.agents - 1)), 1)
 
     def draw(self, seed: int) -> nx.DiGraph:
         n, most = self.agents, self.agents * (self.agents - 2)
@@ -251,6 +293,12 @@ def agent_ids(n: int) -> list[str]:
     """Return the ids ``a00``, ``a01``, ..., padded so that string order equals numeric order."""
     width = max(2, len(str(n - 1)))
     return [f"a{k:0{width}d}" for k in range(n)]
+
+
+def _size(agents: int, edges: int, degree: int = 0) -> ProblemSize:
+    """Return the size of an undirected graph. Its largest degree is at least the mean."""
+    edges = 2 * max(0, min(edges, agents * (agents - 1) // 2))
+    return ProblemSize(agents, edges, max(degree, -(-edges // max(1, agents))))
 
 
 def _full_tree(branching: int, agents: int) -> nx.Graph:

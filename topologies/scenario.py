@@ -19,7 +19,7 @@ from vicinal.interface._members_share import MEMBERS_SHARE
 from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, shown
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
-from vicinal.topologies import custom, faults, membership
+from vicinal.topologies import _sizes, custom, faults, membership
 from vicinal.topologies._bundle import Bundle, collect
 from vicinal.topologies._scenario_inputs import describe_default_draw, insert_table
 from vicinal.topologies.catalog import find
@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 _RESOLVED_KEYS = frozenset(
     {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
 )
+_MOST_BYTES = 2**30
+_OUT_OF_MEMORY = "out of memory while loading; expected a smaller scenario (see docs/limits.md)"
 
 
 @dataclass(frozen=True)
@@ -317,7 +319,9 @@ def resolve(
         origin.update(table.places)
         spec, graph, directed = _resolve_public(data, path.parent)
         environment = plugins.environment(spec.environment.kind)
+        _sizes.check_size(spec, graph)
         utilities = environment.build(spec, graph, path.parent)
+        _sizes.check_inputs(spec, graph, utilities)
         notes = graph.graph.get("notes", ())
         added = (*table.notes, *describe_default_draw(path, spec, environment, graph, utilities))
         if added:
@@ -348,6 +352,7 @@ def _resolve_public(data: Mapping[str, Any], folder: Path) -> tuple[Scenario, nx
     _check(spec, environment, family)
     for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
         custom.find_in(folder, key, name)
+    _sizes.check_size(spec)
     built = environment.graph(spec, folder)
     if built is not None:
         graph, directed = built
@@ -374,8 +379,10 @@ def reporting(path: Path, data: Mapping[str, Any], origin: Mapping[str, str]) ->
         yield
     except ValidationError as error:
         raise ScenarioError.of(str(path), problems_of(error, data), origin) from None
-    except BadFamily as error:
+    except (BadFamily, _sizes.TooLarge) as error:
         raise ScenarioError(f"{path}: {error}") from None
+    except MemoryError:
+        raise ScenarioError(f"{path}: {_OUT_OF_MEMORY}") from None
     except Invalid as error:
         raise ScenarioError.of(str(path), error.problems, origin) from None
 
@@ -387,9 +394,11 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
         ScenarioError: if it is neither TOML nor JSON.
     """
     try:
-        if (size := path.stat().st_size) > 2**30:
+        if (size := path.stat().st_size) > _MOST_BYTES:
             raise ScenarioError(f"{path}: has {size / 2**30:.1f} GiB; expected a scenario of 1 GiB at most")
         text = decode(path.read_bytes())
+    except MemoryError:
+        raise ScenarioError(f"{path}: {_OUT_OF_MEMORY}") from None
     except NotText as error:
         raise ScenarioError(f"{path}: {error}; expected a TOML file, saved as UTF-8") from None
     except OSError as error:
@@ -400,6 +409,8 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
         raise ScenarioError(f"{path}: not TOML: {error}{_line(text, str(error))}") from None
     except ValueError as error:
         raise ScenarioError(f"{path}: not JSON: {error}") from None
+    except MemoryError:
+        raise ScenarioError(f"{path}: {_OUT_OF_MEMORY}") from None
     except RecursionError:
         raise ScenarioError(f"{path}: nested too deeply; expected a table of sections") from None
     if not isinstance(data, dict):

@@ -40,6 +40,7 @@ class Alternatives(Environment):
     agent_table = "environment.scores"
     section: ClassVar[type[Section]] = sections.AlternativesEnvironment
     mechanism = "apex-voting"
+    _count = later("vicinal.mechanisms.apex._footprint:count_alternatives")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's scores: sampled, given in the scenario, or read from a file."""

@@ -190,6 +190,7 @@ class Voting(ApexMechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.voting:voting"}
     again = "vicinal.mechanisms.apex.votes:VotingReplay"
     deviations = ApexDeviations("vicinal.mechanisms.apex.voting:voting", again)
+    estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_vote")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Check the graph, and that the sum of all bids fits in 63 bits."""
@@ -237,6 +238,7 @@ class ItemAllocation(ApexMechanism):
         **ApexMechanism.measures,
         "delta": "distance from a competitive equilibrium with equal incomes",
     }
+    estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_assignment")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Check the graph, and that all preferences fit in one message."""

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, invalid, listed, not_everybody, shown
+from vicinal.interface.mechanism import later
 from vicinal.mechanisms.consensus import environment
 from vicinal.mechanisms.consensus._mixing import check_sequence
 from vicinal.mechanisms.consensus.sections import ConsensusEnvironment
@@ -245,6 +246,7 @@ class PrivateValues(Environment):
     agent_table = "environment.values"
     section: ClassVar[type[Section]] = ConsensusEnvironment
     mechanism = "consensus"
+    _count = later("vicinal.mechanisms.consensus._footprint:count")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's values, either sampled or as listed in the scenario."""

@@ -48,6 +48,7 @@ class Consensus(Mechanism):
         **dict.fromkeys((TAXES, RATIONALITY), "nothing is allocated, priced or paid"),
         CONTRACTION: "consensus primitives guarantee no contraction factor per round",
     }
+    estimate_footprint = later("vicinal.mechanisms.consensus._footprint:estimate")
 
     check = staticmethod(environment.check_rules)
     check_graph = staticmethod(environment.check_graph)

@@ -57,6 +57,7 @@ class Clearing(Mechanism):
     }
     says = "the summed demand of a subtree, or the root's reply"
     measures: ClassVar[Mapping[str, str]] = {"cost": "the total cost of all agents"}
+    estimate_footprint = later("vicinal.mechanisms.convex._footprint:estimate")
 
     def check(self, spec: Scenario) -> None:
         """Require the solver's packages, and refuse stopping keys that would have no effect."""

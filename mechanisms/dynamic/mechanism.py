@@ -66,6 +66,7 @@ class DynamicGame(Mechanism):
         "gain": "expected gain from the best unilateral deviation",
         "learned": "largest distance of a final belief from the true type",
     }
+    estimate_footprint = later("vicinal.mechanisms.dynamic._footprint:estimate")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the game and the solver settings that make all agents select the same equilibrium."""

@@ -39,6 +39,7 @@ class FairSharingMechanism(Mechanism):
         "gini": "Gini index of the agents' valuations of their shares",
         "peak": "total allocation",
     }
+    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_reports")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules, including the environment's parameters."""
@@ -130,6 +131,7 @@ class Bayesian(FairSharingMechanism):
 
     name = "fair-bayesian"
     section: ClassVar[type[Section]] = sections.BayesianMechanism
+    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_bayesian")
 
     def check(self, spec: Scenario) -> None:
         """Check that ``mechanism.taxes`` and ``mechanism.nudge`` suit the environment's types and
@@ -177,6 +179,7 @@ class PeakPrice(FairSharingMechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": BUYING}
     deviations = FairSharingDeviations(BUYING)
     says = ""
+    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_survey")
 
     def check(self, spec: Scenario) -> None:
         """Check that the scenario uses the electricity model (valuation ``grid``). No other model has a

@@ -45,6 +45,7 @@ class PrivateGoodsEnvironment(Environment):
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = {"floor": 0.0, "at_most": True}
     capacity_use = later("vicinal.mechanisms.goods._partitions:capacity_use")
     why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
+    _count = later("vicinal.mechanisms.goods._footprint:count")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's utility description, including its bounds."""

@@ -159,6 +159,7 @@ class PrivateGoodsMechanism(GoodsMechanism):
     section: ClassVar[type[Section]] = sections.GoodsMechanismSection
     deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:allocating")
     says = "its sender's demand, and damped copies of all other demands that have reached it"
+    estimate_footprint = later("vicinal.mechanisms.goods._footprint:estimate_tables")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules that all agents receive. The keys ``xi``, ``delta`` and ``unguaranteed``

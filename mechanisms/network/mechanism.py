@@ -44,6 +44,7 @@ class Unicast(Mechanism):
         "prove the accuracy of allocations, not of messages",
         CONTRACTION: "price-taking dynamics with momentum and restarts; no bound per round is claimed",
     }
+    estimate_footprint = later("vicinal.mechanisms.network._footprint:estimate")
 
     check = staticmethod(scenario.check)
     rules = staticmethod(scenario.rules)

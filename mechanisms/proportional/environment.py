@@ -8,6 +8,7 @@ import numpy as np
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, fewest_suppliers
@@ -47,6 +48,7 @@ class TwoSidedMarket(Environment):
     all_want = False
     section: ClassVar[type[Section]] = MarketSection
     mechanism = "proportional"
+    _count = later("vicinal.mechanisms.proportional._footprint:count")
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
         """Return the communication graph for the setting ``links = "hub"``, or None for other topologies. The

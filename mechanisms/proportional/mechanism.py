@@ -42,6 +42,7 @@ class Proportional(Mechanism):
         "ratio": "welfare as a fraction of the optimum",
         "price_error": "relative error of the price",
     }
+    estimate_footprint = later("vicinal.mechanisms.proportional._footprint:estimate")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the tolerance is below rounding error, or if price-taking players are combined

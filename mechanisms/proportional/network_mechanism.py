@@ -38,6 +38,7 @@ class ProportionalNetwork(Mechanism):
     deviations = NetworkMarketDeviations()
     says = "a player's bid of money for an edge, or the edge's reply: the sum of all bids and its price"
     measures: ClassVar[Mapping[str, str]] = {"ratio": "welfare as a fraction of the optimum"}
+    estimate_footprint = later("vicinal.mechanisms.proportional._footprint:estimate")
 
     def check(self, spec: Scenario) -> None:
         """Refuse a tolerance below rounding error."""

@@ -74,6 +74,7 @@ class TreeSummary(GoodsMechanism):
     _prepare = later("vicinal.mechanisms.summary.agent:prepare")
     _rebuild = later("vicinal.mechanisms.summary._checking:rebuild_contracts")
     says = "its sender's demand, and the sums of the demands behind it on the spanning tree"
+    estimate_footprint = later("vicinal.mechanisms.goods._footprint:estimate_summary")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the variant does not suit the environment or other settings are inconsistent."""

@@ -14,6 +14,7 @@ from pydantic import Discriminator, Field, Tag, model_validator
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.interface.section import Section
 from vicinal.mechanisms.trading.sections import TradingMechanism
@@ -202,6 +203,7 @@ class Bandwidth(Environment):
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
     _ignores_utilities = True
     section: ClassVar[type[Section]] = BandwidthSection
+    _count = later("vicinal.mechanisms.trading._footprint:count")
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """Return an [environment] section with one link per entry of ``capacities``, needed by all agents.

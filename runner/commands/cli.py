@@ -73,6 +73,9 @@ def _command(argv: Sequence[str] | None) -> int:
         return say(error, EXIT_USER)
     except RunFailed as error:
         return say(error, EXIT_FAILED)
+    except MemoryError as error:
+        error.__traceback__ = None  # release the data that the frames hold
+        return say("out of memory; see docs/limits.md", EXIT_FAILED)
     except (Interrupted, KeyboardInterrupt) as error:
         return say(str(error) or "interrupted", EXIT_INTERRUPTED)
     finally:

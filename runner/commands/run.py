@@ -132,7 +132,10 @@ def main(arguments: argparse.Namespace) -> int:
         sys.stderr.flush()
     forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
     with fork_server.ahead() if forks else contextlib.nullcontext() as server:
-        loaded = given.scenario(arguments)
+        from vicinal.runner import _limits
+
+        with _limits.screening(_limits.Execution.from_options(arguments)):
+            loaded = given.scenario(arguments)
         if server is not None:
             _fork_ahead(server, loaded, arguments)
         if arguments.unguaranteed:

@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.runner import _limits
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._split_runs import find_components, find_stranded, restrict
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record import accounts
 from vicinal.runner.record import parquet as record
+from vicinal.runner.record._scanning import count_rows
 from vicinal.runner.record._stored_code import load_for_display, load_with_code
 from vicinal.runner.record.directory import read_meta, read_object
 
@@ -120,6 +122,7 @@ def gather(directory: Path, *, code: bool = True) -> RecordedRun:
             f"{directory / 'resolved.json'}: hash {loaded.hash[:12]}; expected that of meta.json, "
             f"{str(meta.get('hash'))[:12]}: not the scenario that was run"
         )
+    _limits.require(loaded, _limits.Execution("check", rows=count_rows(record._files(directory))))
     recorded = _record(directory, loaded)
     if recorded.run is not None and recorded.run != meta.get("run"):
         raise UserError(

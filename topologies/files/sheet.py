@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 
-MOST_NODES = 262_144  # the same limit as for generated graphs
+MOST_NODES = 262_144
 MOST_EDGES = 1_000_000
 
 

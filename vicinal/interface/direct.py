@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
@@ -100,6 +101,10 @@ class DirectMechanism(Mechanism, Generic[T]):
     def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
         """Let a subclass validate or extend the agents' private inputs. By default, return them unchanged."""
         return inputs
+
+    def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
+        """Estimate the routes to all other agents that each agent finds before its protocol starts."""
+        return Footprint(agent=80 * size.agents, message=size.degree)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules, including the class that the agents instantiate and its parameters."""

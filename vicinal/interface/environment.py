@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
+    from vicinal.interface.footprint import ProblemSize
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results
     from vicinal.interface.section import Section
     from vicinal.node.protocol import AgentId
@@ -67,6 +68,12 @@ class Environment:
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
         """
         return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
+
+    def _count(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
+        """Add the agents, edges and numbers that ``graph`` and ``build`` will generate to the size of the
+        topology, without generating them. The counts are lower bounds.
+        """
+        return size
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
         """Return the communication graph and whether it is directed, or None to use ``[topology]``.

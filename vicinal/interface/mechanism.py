@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.footprint import Footprint
 from vicinal.interface.outcome import OutcomeSpec
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from vicinal.interface._chart import PeriodChart
     from vicinal.interface.checks import Check
     from vicinal.interface.deviations import DeviationModel
+    from vicinal.interface.footprint import ProblemSize
     from vicinal.interface.game import (
         FinishedRun,
         Game,
@@ -126,6 +128,15 @@ class Mechanism:
         own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
         life = self.protocols[spec.synchrony.mode]
         return {"mechanism": spec.mechanism.name, "life": life, **own, "stopping": stopping}
+
+    def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
+        """Estimate the memory and the largest message of a run, so that the runner can refuse one that cannot
+        fit, and size containers.
+
+        The method is called before the scenario is built and again afterwards, and must be fast. The default
+        suits agents that keep little more than their inputs and their neighbours' messages.
+        """
+        return Footprint()
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Check a game before it runs, and predict the parameters that the agents will agree on.

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import math
 import re
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
+from vicinal.broker._memory import parse_size
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -19,7 +20,9 @@ if TYPE_CHECKING:
 # has no permission to publish acknowledgements.
 _PER_PROCESS, _PER_AGENT = 128, 2  # MiB
 _SMALLEST = 16  # MiB; with less, a container engine may fail to create the container
-_OPTION = re.compile(r"(?:(agent|recorder|broker)s?=)?(\d{1,9}(?:\.\d+)?) ?([mg])i?b?")
+_OPTION = re.compile(r"(?:(agent|recorder|broker)s?=)?(.*)", re.DOTALL)
+# A limit is a fixed base plus this multiple of the estimate, in whole steps.
+_HEADROOM, _STEP = 3, 16
 
 # A shell test that succeeds if the kernel has killed a process of this container for lack of memory. The two
 # files belong to versions 2 and 1 of control groups.
@@ -49,8 +52,25 @@ def memory_limits(
     Raises:
         UserError: if an option is invalid.
     """
-    defaults = MemoryLimits(agent=base_memory(max(map(len, shares))))
+    from vicinal.runner import _limits
+    from vicinal.topologies import _sizes
+
+    size = _sizes.measure_size(loaded.graph, loaded.private)
+    footprint = _limits.estimate_footprint(loaded.spec, size, loaded.family)
+    edges = [sum(len(loaded.graph[agent]) for agent in share) for share in shares]
+    hosts = map(partial(_limits.host_memory, size, footprint), map(len, shares), edges)
+    base = MemoryLimits(agent=base_memory(max(map(len, shares))))
+    defaults = MemoryLimits(
+        base.agent + _reserve(max(hosts)),
+        base.recorder + _reserve(_sizes.loading_memory(size) + _limits.runner_memory(size, footprint)),
+        base.broker + _reserve(size.edges * max(footprint.message, footprint.first_message)),
+    )
     return replace(defaults, **dict(map(_parse, options)))
+
+
+def _reserve(estimate: int) -> int:
+    """Return the MiB to add to a limit for an estimate in bytes. The base covers less than one step."""
+    return (_HEADROOM * estimate >> 20) // _STEP * _STEP
 
 
 def base_memory(agents: int) -> int:
@@ -60,12 +80,12 @@ def base_memory(agents: int) -> int:
 
 def _parse(option: str) -> tuple[str, int]:
     match = _OPTION.fullmatch(option.lower())
-    if match is None:
+    if match is None or (size := parse_size(match[2])) is None:
         raise UserError(
             f"--memory {option}: expected a size such as 512M or 2G, optionally after "
             "agent=, recorder= or broker="
         )
-    mebibytes = math.ceil(float(match[2]) * (1024 if match[3] == "g" else 1))
+    mebibytes = -(-size >> 20)
     if mebibytes < _SMALLEST:
         raise UserError(f"--memory {option}: expected at least {_SMALLEST}M")
     return match[1] or "agent", mebibytes

@@ -11,6 +11,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.runner import _limits
 from vicinal.runner.commands.compose import _self_contained, _settings
 from vicinal.runner.commands.compose.certificates import Authority
 from vicinal.runner.commands.compose.plan import (
@@ -217,6 +218,7 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
         raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     if not 1 <= days <= 3650:
         raise UserError(f"days = {days}: expected 1 to 3650")
+    _limits.require(loaded, _limits.Execution("containers"), warn)
     guarantee.require(loaded, warn)
     if loaded.import_path and not loaded.own_modules and images == IMAGES:
         raise UserError(

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.runner import _limits
 from vicinal.runner._progress import count_runs
 from vicinal.runner.commands.sweep import grid as grids
 from vicinal.runner.commands.sweep._resuming import default_directory, resumed_identity, resumed_plan
@@ -70,10 +71,12 @@ def prepare_sweep(plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: 
     """Validate a sweep and choose its output directory. Raise UserError if the sweep is invalid."""
     cells, plan = grids.cells(grid, seeds), resumed_plan(plan, out)
     try:
-        loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
+        with _limits.screening(plan._execution):
+            loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
     except ScenarioError as error:
         raise UserError(str(error)) from None
     out = out or default_directory(Path("runs"), plan, loaded, grid, seeds)
     plan = resumed_plan(plan, out)
-    alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
+    with _limits.screening(plan._execution):
+        alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
     return PreparedSweep(plan, grid, seeds, cells, out, loaded, alike)

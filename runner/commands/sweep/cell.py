@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner import _limits
 from vicinal.runner.commands.sweep._source import Source, load_source
 from vicinal.runner.errors import Interrupted, UserError
 from vicinal.runner.judge import guarantee
@@ -77,6 +78,10 @@ class SweepPlan:
         """
         return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
 
+    @property
+    def _execution(self) -> _limits.Execution:
+        return _limits.Execution("lockstep" if self.lockstep else "virtual", recorded=False)
+
 
 def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
     """Run the scenario for one combination of parameter values and a seed, and return a row of metrics. An
@@ -91,7 +96,8 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     row: Row = {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS)}
     began = time.process_time()
     try:
-        loaded = load_source(plan.source, [*plan.settings, *cell.overrides], cell.seed)
+        with _limits.screening(plan._execution):
+            loaded = load_source(plan.source, [*plan.settings, *cell.overrides], cell.seed)
         row["hash"] = loaded.hash
         guarantee.require(loaded, lambda text: None)
         row |= _measured(_play(plan, loaded, stopped))
@@ -99,6 +105,8 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
             row["play_rounds"] = row["steps"]
     except Interrupted:
         raise
+    except MemoryError:
+        row["error"] = _limits.OUT_OF_MEMORY
     except Exception as error:
         # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import access
 from vicinal.broker.transport import BrokerError
 from vicinal.node.protocol.imports import PROTOCOL
-from vicinal.runner import api
+from vicinal.runner import _limits, api
 from vicinal.runner.commands import observe
 from vicinal.runner.commands.workers import brokers
 from vicinal.runner.commands.workers.hosts import WorkerHosts
@@ -58,6 +58,7 @@ async def run_on_workers(
         RunFailed: if the run does not finish.
     """
     address = _checked(loaded, listen, options)
+    _limits.require(loaded, _limits.Execution("workers"), options.warn)
     run = directory.new_run_id(str(loaded.spec.name))
     async with AsyncExitStack() as stack:
         scheduler = await stack.enter_async_context(Scheduler(url, options.warn))

@@ -1,0 +1,124 @@
+"""Find out how much more memory this process and its children may use."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import re
+from pathlib import Path
+from typing import NamedTuple
+
+from vicinal.broker.processors import CGROUP
+
+# The environment variable that replaces all detected limits.
+OVERRIDE = "VICINAL_MEMORY"
+PROC = Path("/proc")
+_UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB", "PiB")
+_SIZE = re.compile(r"(\d{1,9}(?:\.\d+)?) ?([mgt])i?b?")
+
+
+class MemoryLimit(NamedTuple):
+    """A limit on memory.
+
+    Attributes:
+        available: the bytes that remain.
+        source: the name of the limit, for error messages.
+        per_process: whether the limit applies to each process rather than to their sum.
+    """
+
+    available: int
+    source: str
+    per_process: bool = False
+
+
+def find_limits() -> list[MemoryLimit]:
+    """Return the limits that this system reveals, which on Windows are none.
+
+    Swap space and reclaimable caches count as available.
+
+    Raises:
+        ValueError: if the variable ``OVERRIDE`` is invalid.
+    """
+    if text := os.environ.get(OVERRIDE, "").strip():
+        if text.lower() == "unlimited":
+            return []
+        if (size := parse_size(text)) is None:
+            raise ValueError(f'{OVERRIDE}={text}: expected a size such as 512M or 8G, or "unlimited"')
+        return [MemoryLimit(size, f"{OVERRIDE}={text}")]
+    machine = _read_table(PROC / "meminfo")
+    swap = machine.get("SwapFree", 0)
+    return [*_find_process_limits(), *_find_group_limits(swap), *_find_machine_limit(machine)]
+
+
+def parse_size(text: str) -> int | None:
+    """Return the bytes of a size such as ``512M`` or ``1.5GiB``, or None if the text is not a size."""
+    match = _SIZE.fullmatch(text.lower())
+    return None if match is None else math.ceil(float(match[1]) * 1024 ** (2 + "mgt".index(match[2])))
+
+
+def format_size(size: int) -> str:
+    """Format a number of bytes in binary units, such as ``2.5 GiB``."""
+    if size >= 1024 ** len(_UNITS):
+        return f"over 1,000 {_UNITS[-1]}"
+    power = max(0, size.bit_length() - 1) // 10
+    value = size / 1024**power
+    return f"{value:,.{1 if power and value < 10 else 0}f} {_UNITS[power]}"
+
+
+def _find_process_limits() -> list[MemoryLimit]:
+    try:
+        import resource
+    except ImportError:  # Windows
+        return []
+    limits = []
+    for name, used, flag in (("RLIMIT_AS", "VmSize", "-v"), ("RLIMIT_DATA", "VmData", "-d")):
+        limit = resource.getrlimit(getattr(resource, name))[0]
+        if limit != resource.RLIM_INFINITY:
+            left = max(0, limit - _read_table(PROC / "self/status").get(used, 0))
+            limits.append(MemoryLimit(left, f"ulimit {flag} is {format_size(limit)}", per_process=True))
+    return limits
+
+
+def _find_group_limits(swap: int) -> list[MemoryLimit]:
+    """Return the limits of this process's control group and its ancestors, in version 2 or 1."""
+    limits = []
+    for line in _read(PROC / "self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        if controllers and "memory" not in controllers.split(","):
+            continue
+        root, name = (CGROUP / "memory", "limit_in_bytes") if controllers else (CGROUP, "max")
+        # A container may see its own group at the root, although the path names the group on the host.
+        own = Path(path.lstrip("/"))
+        for group in (root / relative for relative in (own, *own.parents)):
+            if not (limit := _read(group / f"memory.{name}")).isdigit():
+                continue
+            used = _read_table(group / "memory.stat").get("total_rss" if controllers else "anon", 0)
+            cap = _read(group / "memory.swap.max")
+            left = max(0, int(limit) - used) + (min(swap, int(cap)) if cap.isdigit() else swap)
+            limits.append(MemoryLimit(left, f"the control group's limit is {format_size(int(limit))}"))
+    return limits
+
+
+def _find_machine_limit(machine: dict[str, int]) -> list[MemoryLimit]:
+    if "MemAvailable" in machine:
+        return [MemoryLimit(machine["MemAvailable"] + machine.get("SwapFree", 0), "free memory and swap")]
+    with contextlib.suppress(AttributeError, ValueError, OSError):
+        if (physical := os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")) > 0:
+            # macOS compresses memory and adds swap space on demand.
+            return [MemoryLimit(2 * physical, "twice the physical memory")]
+    return []
+
+
+def _read_table(path: Path) -> dict[str, int]:
+    """Return the bytes in a file with lines such as ``VmSize: 12 kB`` or ``anon 4096``."""
+    rows = re.findall(r"^(\w+):?\s+(\d+)( kB)?$", _read(path), re.MULTILINE)
+    return {name: int(number) * (1024 if unit else 1) for name, number, unit in rows}
+
+
+def _read(path: Path) -> str:
+    """Return a system file's text, or an empty string if this system has no such file."""
+    try:
+        return path.read_text("utf-8", "replace").strip()
+    except OSError:
+        return ""

@@ -1,0 +1,54 @@
+"""The memory and message sizes of APEX. The constants come from benchmarks/memory.py."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.interface.footprint import Footprint
+from vicinal.mechanisms.apex.units import normalised
+from vicinal.topologies.values import Uniform
+
+if TYPE_CHECKING:
+    from vicinal.interface.footprint import ProblemSize
+    from vicinal.topologies.model import Scenario
+
+
+def count_alternatives(spec: Scenario, size: ProblemSize) -> ProblemSize:
+    """Add the scores that are drawn at random."""
+    environment = spec.environment
+    if environment.file is not None or not isinstance(environment.scores, Uniform):
+        return size
+    return replace(size, numbers=size.agents * len(environment.alternatives))
+
+
+def _width(size: ProblemSize) -> int:
+    if size.private:
+        return max(len(own["scores"]) for own in size.private.values())
+    return size.numbers // max(1, size.agents)
+
+
+def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate a vote. Each voter keeps every round's totals; in lockstep, voters share one copy."""
+    rounds, alternatives = spec.mechanism.rounds, _width(size)
+    totals = rounds * alternatives
+    return Footprint(
+        agent=5000 + 100 * alternatives + 250 * rounds + 8 * totals,
+        lockstep_agent=5000 + 100 * alternatives + 80 * rounds,
+        process=80 * totals,
+        judge=20 * rounds * size.agents,
+        message=alternatives,
+        advice="lower mechanism.rounds, or use fewer alternatives or voters",
+    )
+
+
+def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate an allocation or a matching. Each agent solves the whole assignment problem in every round."""
+    rounds, width = spec.mechanism.rounds, _width(size)
+    # All preferences travel in one message, in which a normalised score of at least 2^16 takes five bytes.
+    scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)
+    return Footprint(
+        agent=16 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),
+        message=sum(5 if score >= 1 << 16 else 1 for row in scores for score in row),
+        advice="use fewer agents or items; environment.capacities lets one item stand for several equal ones",
+    )

@@ -1,0 +1,22 @@
+"""The memory of convex agents. The constants come from benchmarks/memory.py."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.footprint import Footprint
+
+if TYPE_CHECKING:
+    from vicinal.interface.footprint import ProblemSize
+    from vicinal.topologies.model import Scenario
+
+
+def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate the clearing mechanism, whose programs are dense matrices over the periods."""
+    periods = spec.environment.periods
+    return Footprint(
+        agent=20_000 + 100 * periods**2,
+        process=200 * periods**2,
+        message=8 * periods,
+        advice="use fewer agents, or split environment.periods among several runs",
+    )

@@ -1,0 +1,16 @@
+"""The memory of dynamic games. The constants come from benchmarks/memory.py."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.footprint import Footprint
+
+if TYPE_CHECKING:
+    from vicinal.interface.footprint import ProblemSize
+    from vicinal.topologies.model import Scenario
+
+
+def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate a dynamic game. Each agent has a route to every agent; the solver's tables are bounded."""
+    return Footprint(agent=20_000 + 80 * size.agents, message=size.degree)

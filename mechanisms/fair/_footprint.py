@@ -1,0 +1,34 @@
+"""The memory of fair sharing. The constants come from benchmarks/memory.py."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.interface.footprint import Footprint
+
+if TYPE_CHECKING:
+    from vicinal.interface.footprint import ProblemSize
+    from vicinal.topologies.model import Scenario
+
+
+def estimate_survey(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate peak-load pricing, in which each agent only finds a route to every agent."""
+    return Footprint(agent=80 * size.agents, message=size.degree)
+
+
+def estimate_reports(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate the mechanisms in which each agent also learns every agent's type."""
+    return Footprint(agent=180 * size.agents, message=size.degree)
+
+
+def estimate_bayesian(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate Bayesian taxes. Each type keeps a probability for every count of the others' types."""
+    types = len(spec.environment.types)
+    counts = math.comb(max(0, size.agents - 1) + types - 1, types - 1)
+    return Footprint(
+        agent=180 * size.agents,
+        process=counts * (150 + 8 * types + 70 * min(types, 64)),
+        message=size.degree,
+        advice='use fewer types or agents; mechanism.name = "clarke" does not enumerate the counts of types',
+    )

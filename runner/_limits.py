@@ -1,0 +1,223 @@
+"""Estimate a run's memory and largest message, and refuse a run that cannot fit.
+
+The constants are fitted to the measurements of benchmarks/memory.py. docs/limits.md states the rules.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker._memory import OVERRIDE, format_size
+from vicinal.broker.codec import SIZE_LIMIT
+from vicinal.interface import plugins
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.footprint import Footprint
+from vicinal.runner.errors import UserError
+from vicinal.runner.record.batch import MAX_COLUMNS
+from vicinal.topologies import _sizes
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import AbstractContextManager
+
+    from vicinal.interface.footprint import ProblemSize
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.topologies import LoadedScenario
+    from vicinal.topologies.model import Scenario
+
+MIB = 1 << 20
+# Simulated runs with at least this many agents skip the simulated network and step the agents in turn
+# (lockstep). The simulated network is ten times slower: at about 300 microseconds per agent, one round would
+# take more than a second.
+LOCKSTEP_FROM = 4096
+OUT_OF_MEMORY = "out of memory; use a smaller problem or record.every = 0, or see docs/limits.md"
+
+# Bytes in the runner: each agent's configuration, report and result, and copies of the inputs' numbers.
+_RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
+# Bytes on a virtual or real network: each agent's driver, and each neighbour's state. An edge also holds
+# encoded messages.
+_DRIVER, _NEIGHBOUR = 20_000, 4000
+# Bytes of an agent's MQTT connection, in its process and in the broker together.
+_CONNECTION = 100_000
+# A forked agent process shares most of its pages with the others. This much is its own.
+_FORKED = 8 * MIB
+# The broker, the fork server and the recorder.
+_SERVICES = 100 * MIB
+# Recording takes this much per recorded number of the inputs, up to the size of the writer's buffers.
+_RECORDED_NUMBER, _RECORD_BUFFERS = 1000, 150 * MIB
+# Bytes per row of a record that is read whole.
+_RECORD_ROW = 48
+
+
+@dataclass(frozen=True, slots=True)
+class Execution:
+    """The way in which a scenario is executed.
+
+    Attributes:
+        mode: ``lockstep``, ``virtual``, ``processes``, ``workers`` (only the runner is on this machine),
+            ``containers`` (nothing runs here) or ``check`` (a finished run is verified).
+        hosts: the number of agent processes; None for one per agent.
+        recorded: False if nothing is recorded, whatever the scenario says.
+        rows: the rows of the record that is checked.
+    """
+
+    mode: str
+    hosts: int | None = None
+    recorded: bool = True
+    rows: int = 0
+
+    @classmethod
+    def from_options(cls, options: Any) -> Execution:
+        """Return the execution that a run's ``Options`` or command-line arguments select."""
+        if options.lockstep or options.virtual:
+            return cls("lockstep" if options.lockstep else "virtual")
+        return cls("workers" if getattr(options, "workers", None) else "processes", options.hosts)
+
+
+@dataclass(frozen=True, slots=True)
+class Estimate:
+    """The bytes that a run needs, in addition to the interpreter and libraries of the runner.
+
+    Attributes:
+        expected: the peak memory of all local processes together.
+        least: a lower estimate of that peak, without the loaded scenario and the record.
+        least_per_process: the same for the largest process.
+        message: a lower bound on the largest message that is encoded.
+        columns: a lower bound on the values that an agent records per round.
+        advice: how to need less.
+    """
+
+    expected: int
+    least: int
+    least_per_process: int
+    message: int
+    columns: int
+    advice: str
+
+
+def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Execution:
+    """Return the execution that takes place: ``vicinal run`` steps a large virtual run in lockstep."""
+    calm = spec.faults is None and spec.synchrony.mode == "rounds"
+    if asked.mode == "virtual" and asked.recorded and calm and size.agents >= LOCKSTEP_FROM:
+        return Execution("lockstep")
+    return asked
+
+
+def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
+    """Return the footprint of a mechanism, by default the one that the scenario names."""
+    mechanism = mechanism or plugins.family(spec.mechanism.name)
+    # The estimate of a bundled mechanism need not hold for a user's subclass, which may replace the protocol.
+    inherited = mechanism._bundled and _sizes.is_bundled(mechanism.estimate_footprint)
+    if inherited and not _sizes.is_bundled(type(mechanism)):
+        return Footprint()
+    return mechanism.estimate_footprint(spec, size)
+
+
+def runner_memory(size: ProblemSize, footprint: Footprint) -> int:
+    """Estimate the bytes for configuring the agents and evaluating their results."""
+    generic = _RUNNER_AGENT * size.agents + _RUNNER_EDGE * size.edges + _RUNNER_NUMBER * size.numbers
+    return generic + footprint.process + footprint.judge
+
+
+def host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int) -> int:
+    """Estimate the bytes of agents that share a process on a network and receive on ``edges`` edges."""
+    inputs = _RUNNER_NUMBER * size.numbers // max(1, size.agents)
+    each = footprint.agent + _DRIVER + inputs
+    return footprint.process + agents * each + edges * (_NEIGHBOUR + footprint.first_message)
+
+
+def estimate(
+    spec: Scenario, size: ProblemSize, execution: Execution, mechanism: Mechanism | None = None
+) -> Estimate:
+    """Estimate the memory and the largest message of a run."""
+    footprint, mode = estimate_footprint(spec, size, mechanism), execution.mode
+    total = largest = runner_memory(size, footprint)
+    message, advice = max(footprint.message, footprint.first_message), footprint.advice
+    recorded = execution.recorded and spec.record.every > 0 and mode != "check"
+    columns = footprint.columns if recorded else 0
+    everybody = host_memory(size, footprint, size.agents, size.edges) - footprint.process
+    if mode == "lockstep":
+        each = footprint.agent if footprint.lockstep_agent is None else footprint.lockstep_agent
+        total = largest = total + size.agents * each
+        message = footprint.first_message
+    elif mode == "virtual":
+        total = largest = total + everybody
+    elif mode == "processes":
+        hosts = max(1, min(execution.hosts or size.agents, size.agents))
+        connections = hosts if spec.broker.connections == "host" else size.agents
+        if connections < size.agents:  # the agents of a host may run as a group, without their own drivers
+            everybody = size.agents * footprint.agent
+        overhead = hosts * _FORKED + connections * _CONNECTION
+        largest = max(largest, footprint.process + everybody // hosts)
+        total += everybody + hosts * footprint.process + overhead + _SERVICES
+        if 2 * overhead > total:
+            advice = "let the agents share processes with --hosts, or use --lockstep"
+    elif mode == "containers":
+        return Estimate(0, 0, 0, message, columns, advice)
+    elif mode == "check":
+        total = largest = total + _RECORD_ROW * execution.rows
+        message, advice = 0, "check the run on a machine with more memory"
+    expected = total + _sizes.loading_memory(size)
+    if recorded:
+        share = min(1.0, spec.record.agents / max(1, size.agents))
+        expected += min(_RECORD_BUFFERS, int(_RECORDED_NUMBER * size.numbers * share))
+    least, least_per_process = (_sizes.lower_estimate(value) for value in (total, largest))
+    return Estimate(expected, least, least_per_process, message, columns, advice)
+
+
+def screen(
+    asked: Execution,
+    spec: Scenario,
+    size: ProblemSize,
+    warn: Callable[[str], None] | None = None,
+    mechanism: Mechanism | None = None,
+) -> None:
+    """Raise ``TooLarge`` if a run cannot fit. Call ``warn`` if it may fit but probably does not."""
+    found = estimate(spec, size, select_execution(spec, size, asked), mechanism)
+    subject = f"{spec.mechanism.name} with {size.agents:,} agents"
+    if found.message > SIZE_LIMIT:
+        raise _sizes.TooLarge(
+            f"{subject} sends messages of at least {found.message:,} bytes, but the limit is "
+            f"{SIZE_LIMIT:,}; {found.advice}"
+        )
+    if found.columns > MAX_COLUMNS:
+        text = (
+            f"{subject} records {found.columns:,} values per agent and round, but the limit is "
+            f"{MAX_COLUMNS:,}; set record.every = 0"
+        )
+        if asked.mode in ("lockstep", "virtual"):
+            raise _sizes.TooLarge(text)
+        if warn is not None:  # a separate recorder drops the rounds, and the run continues
+            warn(f"the record will be incomplete: {text}")
+    doubt = None
+    for limit in _sizes.read_limits():
+        least = found.least_per_process if limit.per_process else found.least
+        expected = found.expected * least // max(1, found.least)
+        text = (
+            f"{subject} needs about {format_size(expected)} of memory, but "
+            f"{format_size(limit.available)} is available ({limit.source}); {found.advice}"
+        )
+        if least > limit.available:
+            raise _sizes.TooLarge(f"{text}; to try anyway, set {OVERRIDE}=unlimited")
+        if doubt is None and expected - _sizes.loading_memory(size) > limit.available:
+            doubt = f"the run may run out of memory: {text}"
+    if doubt is not None and warn is not None:
+        warn(doubt)
+
+
+def screening(execution: Execution) -> AbstractContextManager[None]:
+    """Return a context in which loading a scenario raises ``ScenarioError`` if it could not be executed."""
+    return _sizes.screening(partial(screen, execution))
+
+
+def require(loaded: LoadedScenario, execution: Execution, warn: Callable[[str], None] | None = None) -> None:
+    """Raise ``UserError`` if a loaded scenario exceeds the limit on memory, messages or the record."""
+    size = _sizes.measure_size(loaded.graph, loaded.private)
+    try:
+        screen(execution, loaded.spec, size, warn, loaded.family)
+    except _sizes.TooLarge as error:
+        raise UserError(f"{loaded.path}: {error}") from None
+    except ScenarioError as error:
+        raise UserError(str(error)) from None

@@ -1,0 +1,54 @@
+"""Test every mechanism on a problem with many goods, alternatives, links, types or periods."""
+
+import pytest
+
+import vicinal
+from benchmarks.wide import PROBLEMS
+from vicinal.broker import codec
+from vicinal.interface import plugins
+from vicinal.runner import _limits
+from vicinal.runner.record import parquet
+from vicinal.topologies import _sizes, from_python
+
+# The agents and the width of each problem. A width below 96 is the mechanism's limit, or keeps the test fast.
+SIZES = {
+    **dict.fromkeys(("private-goods", "public-goods", "summary", "peak-price"), (3, 96)),
+    **dict.fromkeys(("consensus", "consensus-set", "apex-voting"), (3, 300)),
+    **dict.fromkeys(("trading-post", "maxmin", "clearing", "apex-allocation"), (3, 96)),
+    **dict.fromkeys(("unicast", "multicast", "linear"), (2, 16)),
+    **dict.fromkeys(("clarke", "proportional", "apex-matching"), (2, 32)),
+    "fair": (3, 2),
+    "fair-bayesian": (2, 12),
+    "proportional-gossip": (2, 8),
+    "proportional-network": (2, 8),
+    "dynamic-game": (2, 12),
+}
+
+
+def test_every_mechanism_has_a_wide_problem():
+    assert set(plugins.names()) <= set(SIZES)
+
+
+@pytest.mark.parametrize("name", SIZES)
+def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, monkeypatch, name):
+    sizes, counts, encode = [], [], codec.encode
+
+    def encode_and_measure(*arguments):
+        sizes.append(len(payload := encode(*arguments)))
+        return payload
+
+    monkeypatch.setattr(codec, "encode", encode_and_measure)
+    with _sizes.screening(lambda spec, size: counts.append(size)):
+        loaded = from_python.load(PROBLEMS[name](*SIZES[name])["source"])
+    result = vicinal.run(loaded, virtual=True, plot=False, out=tmp_path / "run")
+    assert result.passed, result.verdict
+    record = parquet.read(tmp_path / "run")
+    assert len(record) or loaded.family.silent(loaded.rules)
+
+    # What is counted before a scenario is built, and what is predicted for its run, must be lower bounds.
+    for count in counts:
+        for field in ("agents", "edges", "degree", "numbers"):
+            assert getattr(count, field) <= getattr(counts[-1], field), field
+        found = _limits.estimate(loaded.spec, count, _limits.Execution("virtual"))
+        assert found.message <= max(sizes)
+        assert found.columns <= len(record.names)

@@ -1,0 +1,184 @@
+"""Test that runs which cannot fit are refused before they are built, and that others are not."""
+
+import resource
+
+import networkx as nx
+import pytest
+
+import vicinal
+from benchmarks import wide
+from vicinal.broker import _memory
+from vicinal.mechanisms import Footprint
+from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
+from vicinal.runner import _limits, api
+from vicinal.runner.commands.cli import main
+from vicinal.runner.commands.compose._memory import MemoryLimits, memory_limits
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies import ScenarioError, _sizes, from_python, load_scenario, scenario
+
+GIB = 1 << 30
+LARGE = ["binary-tree-31", "--set", "topology.agents=30000"]
+
+
+@pytest.fixture(autouse=True)
+def small_machine(monkeypatch, tmp_path):
+    monkeypatch.setenv("VICINAL_MEMORY", "3G")
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def nothing_is_built(monkeypatch):
+    monkeypatch.setattr(scenario, "build_graph", lambda *_: pytest.fail("the graph was built"))
+
+
+@pytest.mark.usefixtures("nothing_is_built")
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["run", *LARGE, "--lockstep"], 'is available (VICINAL_MEMORY=3G); mechanism.name = "summary"'),
+        (["run", *LARGE, "--virtual"], "private-goods with 30,000 agents needs about"),
+        (["run", *LARGE, "--hosts", "2"], "VICINAL_MEMORY=unlimited"),
+        (["sweep", "binary-tree-31", "--grid", "topology.agents=30000"], "30,000 agents needs about"),
+        (["run", "summary-tree-31", "--set", "topology.agents=3000"], "share processes with --hosts"),
+        (["run", "public-tree-31", "--lockstep", "--set", "environment.features=10000"], "is 1,048,576"),
+        (["run", "summary-public-63", "--virtual", "--set", "environment.features=5000"], "record.every = 0"),
+        (
+            [
+                "run",
+                "apex-voting-31",
+                "--virtual",
+                "--set",
+                "topology.agents=99999",
+                "--set",
+                "mechanism.rounds=99999",
+            ],
+            "lower mechanism.rounds",
+        ),
+        (
+            ["show", "consensus-ratio-tree-31", "--set", "environment.shape=[99999, 99999]"],
+            "loading 31 agents",
+        ),
+    ],
+)
+def test_a_command_refuses_in_one_line(capsys, tmp_path, arguments, expected):
+    assert main(arguments) == 2
+    (line,) = (line for line in capsys.readouterr().err.splitlines() if not line.startswith("starting"))
+    assert expected in line
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.usefixtures("nothing_is_built")
+def test_bayesian_taxes_for_many_types_are_refused():
+    with pytest.raises(ScenarioError, match="use fewer types"):
+        vicinal.run(**wide.build_types("fair-bayesian", 100, 10), lockstep=True)
+
+
+def test_preferences_that_do_not_fit_one_message_are_refused():
+    with pytest.raises(ScenarioError, match="messages of at least"):
+        vicinal.run(**wide.build_items(250, 1000), virtual=True)
+
+
+def test_the_price_search_is_not_refused_for_tables_that_it_does_not_send():
+    problem = {"capacities": [1.0] * 1000, "overrides": {"utilities.theta": -1.0}}
+    tables = from_python.load(nx.path_graph(140), **problem)
+    with pytest.raises(UserError, match="at least 1,128,000 bytes"):
+        _limits.require(tables, _limits.Execution("virtual"))
+    search = from_python.load(nx.path_graph(140), environment={"floor": 0.0}, **problem)
+    _limits.require(search, _limits.Execution("virtual"))
+
+
+def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
+    loaded = load_scenario("binary-tree-31", ["topology.agents=1000", "record.every=0"])
+    execution, warnings = _limits.Execution("lockstep"), []
+    found = _limits.estimate(loaded.spec, _sizes.measure_size(loaded.graph, loaded.private), execution)
+    monkeypatch.setenv("VICINAL_MEMORY", f"{(found.least >> 20) + 1}M")
+    _limits.require(loaded, execution, warnings.append)
+    assert "may run out of memory" in warnings.pop()
+    monkeypatch.setenv("VICINAL_MEMORY", f"{found.least >> 20}M")
+    with pytest.raises(UserError, match="1,000 agents needs about"):
+        vicinal.run(loaded, lockstep=True)
+    monkeypatch.setenv("VICINAL_MEMORY", "unlimited")
+    _limits.require(loaded, execution, warnings.append)
+    assert not warnings
+    monkeypatch.setenv("VICINAL_MEMORY", "lots")
+    with pytest.raises(UserError, match="VICINAL_MEMORY=lots: expected a size"):
+        _limits.require(loaded, execution)
+
+
+def test_a_subclass_is_estimated_by_its_own_hook_only():
+    class Inheriting(PrivateGoodsMechanism):
+        pass
+
+    class Overriding(PrivateGoodsMechanism):
+        def estimate_footprint(self, spec, size):
+            return Footprint(agent=size.agents)
+
+    loaded = load_scenario("star-9")
+    size = _sizes.measure_size(loaded.graph, loaded.private)
+    assert _limits.estimate_footprint(loaded.spec, size, Inheriting()) == Footprint()
+    assert _limits.estimate_footprint(loaded.spec, size, Overriding()) == Footprint(agent=9)
+
+
+def test_check_counts_the_rows_of_the_record_first(monkeypatch, capsys):
+    vicinal.run("binary-tree-31", lockstep=True, plot=False, out="run")
+    monkeypatch.setenv("VICINAL_MEMORY", "0.2M")
+    assert main(["check", "run"]) == 2
+    assert "check the run on a machine with more memory" in capsys.readouterr().err
+
+
+def test_a_memory_error_is_one_line(monkeypatch, capsys):
+    def fail(*arguments, **options):
+        raise MemoryError
+
+    monkeypatch.setattr(api, "judge", fail)
+    with pytest.raises(RunFailed, match="out of memory"):
+        vicinal.run("star-9", lockstep=True)
+    monkeypatch.setattr(scenario, "build_graph", fail)
+    assert main(["show", "star-9"]) == 2
+    assert capsys.readouterr().err.count("\n") == 1
+
+
+def test_containers_get_memory_from_the_estimate():
+    def limits(agents, alternatives, rounds, *options):
+        loaded = from_python.load(wide.build_vote(agents, alternatives, rounds)["source"])
+        return memory_limits(loaded, [[agent] for agent in loaded.agents], options)
+
+    assert limits(3, 4, 20) == MemoryLimits(130, 1024, 256)
+    assert limits(3, 1000, 30_000).agent > 8 * 1000 * 30_000 >> 20
+    assert limits(3, 1000, 30_000, "200M").agent == 200
+
+
+@pytest.mark.parametrize(
+    ("membership", "files", "available"),
+    [
+        (
+            "0::/a/b",
+            {"a/b/memory.max": "max", "a/memory.max": 2 * GIB, "a/memory.stat": f"anon {GIB}\nfile 9"},
+            GIB,
+        ),
+        ("0::/on/the/host", {"memory.max": GIB, "memory.swap.max": 1024}, GIB + 1024),
+        ("5:cpu:/\n4:memory:/a", {"memory/a/memory.limit_in_bytes": GIB}, GIB + 2048),
+        ("0::/", {}, 8 * GIB + 2048),
+    ],
+)
+def test_control_groups_limit_the_available_memory(monkeypatch, tmp_path, membership, files, available):
+    swap = 0 if "a/memory.max" in files else 2
+    files |= {"self/cgroup": membership, "meminfo": f"MemAvailable:  {8 << 20} kB\nSwapFree: {swap} kB"}
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{content}\n")
+    monkeypatch.delenv("VICINAL_MEMORY")
+    monkeypatch.setattr(_memory, "PROC", tmp_path)
+    monkeypatch.setattr(_memory, "CGROUP", tmp_path)
+    monkeypatch.setattr(resource, "getrlimit", lambda name: (resource.RLIM_INFINITY,) * 2)
+    assert min(_memory.find_limits()).available == available
+
+
+def test_the_address_space_limit_applies_to_each_process(monkeypatch, tmp_path):
+    monkeypatch.delenv("VICINAL_MEMORY")
+    monkeypatch.setattr(_memory, "PROC", tmp_path)  # as on macOS
+    monkeypatch.setattr(resource, "getrlimit", lambda name: (100 << 20,) * 2)
+    loaded = load_scenario("binary-tree-31", ["topology.agents=100", f"environment.capacities={[1.0] * 300}"])
+    _limits.require(loaded, _limits.Execution("processes"))
+    with pytest.raises(UserError, match=r"ulimit -[dv] is 100 MiB"):
+        _limits.require(loaded, _limits.Execution("lockstep"))

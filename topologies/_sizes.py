@@ -1,0 +1,115 @@
+"""Count a scenario's agents, edges and numbers, to refuse one that is too large before it is built."""
+
+from __future__ import annotations
+
+import contextlib
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker._memory import OVERRIDE, MemoryLimit, find_limits, format_size
+from vicinal.interface import plugins
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.footprint import ProblemSize
+from vicinal.topologies.generators import GraphGenerator
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.topologies.model import Scenario
+
+    Screen = Callable[[Scenario, ProblemSize], None]
+
+# The bytes that loading takes for each agent, directed edge and number; see benchmarks/memory.py.
+_AGENT, _EDGE, _NUMBER = 800, 300, 45
+
+_screen: ContextVar[Screen | None] = ContextVar("screen", default=None)
+
+
+class TooLarge(Exception):
+    """A scenario exceeds a limit. The message names the limit and an alternative, but not the file."""
+
+
+@contextlib.contextmanager
+def screening(screen: Screen) -> Iterator[None]:
+    """Call ``screen`` before any scenario is built in the ``with`` block. It may raise ``TooLarge``."""
+    token = _screen.set(screen)
+    try:
+        yield
+    finally:
+        _screen.reset(token)
+
+
+def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
+    """Raise ``TooLarge`` if a scenario cannot be loaded, or fails the current ``screening``.
+
+    Args:
+        graph: the scenario's graph, if it has already been built.
+    """
+    if graph is not None:
+        size = measure_size(graph, {})
+    else:
+        size = spec.topology._count() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
+    environment = plugins.environment(spec.environment.kind)
+    if is_bundled(type(environment)):  # a user's subclass may build other inputs
+        size = environment._count(spec, size)
+    if (screen := _screen.get()) is not None:
+        screen(spec, size)
+    needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
+    for limit in read_limits():
+        if lower_estimate(needed) > limit.available:
+            raise TooLarge(
+                f"loading {size.agents:,} agents with {size.edges:,} directed edges and {size.numbers:,} "
+                f"numbers needs about {format_size(needed)} of memory, but {format_size(limit.available)} "
+                f"is available ({limit.source}); use a smaller problem; to try anyway, set "
+                f"{OVERRIDE}=unlimited"
+            )
+
+
+def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
+    """Raise ``TooLarge`` if a scenario that has been built fails the current ``screening``."""
+    if (screen := _screen.get()) is not None:
+        screen(spec, measure_size(graph, private))
+
+
+def is_bundled(definition: object) -> bool:
+    """Return whether a class or function is defined in vicinal."""
+    return definition.__module__.startswith("vicinal.")
+
+
+def lower_estimate(estimate: int) -> int:
+    """Return the part of an estimate that must fit into memory. No measured run has needed less."""
+    return estimate // 2
+
+
+def read_limits() -> list[MemoryLimit]:
+    """Return the memory limits, the tightest first. Raise ``ScenarioError`` if their override is invalid."""
+    try:
+        return sorted(find_limits())
+    except ValueError as error:
+        raise ScenarioError(str(error)) from None
+
+
+def loading_memory(size: ProblemSize) -> int:
+    """Estimate the bytes of a loaded scenario."""
+    return _AGENT * size.agents + _EDGE * size.edges + _NUMBER * size.numbers
+
+
+def measure_size(graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> ProblemSize:
+    """Return the size of a scenario that has been built."""
+    degrees = [len(neighbours) for _, neighbours in graph.adjacency()]
+    return ProblemSize(len(degrees), sum(degrees), max(degrees), _count_numbers(private, {}), private)
+
+
+def _count_numbers(value: Any, known: dict[int, int]) -> int:
+    """Count the numbers in JSON data. ``known`` holds the counts of containers that occur repeatedly."""
+    if not isinstance(value, dict | list | tuple):
+        return isinstance(value, float | int)
+    if not isinstance(value, dict) and (not value or isinstance(value[0], float)):
+        return len(value)
+    if id(value) not in known:
+        items = value.values() if isinstance(value, dict) else value
+        known[id(value)] = sum(_count_numbers(item, known) for item in items)
+    return known[id(value)]
