@@ -34,6 +34,11 @@ def build_goods(mechanism: str, agents: int, goods: int) -> Arguments:
     return build(environment | {"eta": 3.0}, {"name": mechanism}, agents)
 
 
+def build_price_search(agents: int, goods: int) -> Arguments:
+    """Share private goods of which no agent may get a negative amount."""
+    return build({"capacities": [float(agents)] * goods, "floor": 0.0}, {}, agents)
+
+
 def build_consensus(primitive: str, agents: int, numbers: int) -> Arguments:
     """Combine one vector per agent."""
     return build({"kind": "consensus", "shape": [numbers]}, {"primitive": primitive}, agents)
@@ -135,8 +140,10 @@ def build_periods(agents: int, periods: int) -> Arguments:
 
 PROBLEMS: dict[str, Callable[[int, int], Arguments]] = {
     **{name: partial(build_goods, name) for name in ("private-goods", "public-goods", "summary")},
+    "price-search": build_price_search,
     "consensus": partial(build_consensus, "ratio"),
     "consensus-set": partial(build_consensus, "set"),
+    "consensus-minimum": partial(build_consensus, "minimum"),
     "apex-voting": build_vote,
     "apex-voting-3000-rounds": partial(build_vote, rounds=3000),
     "apex-allocation": build_items,

@@ -42,11 +42,11 @@ _DRIVER, _NEIGHBOUR = 20_000, 4000
 # Bytes of an agent's MQTT connection, in its process and in the broker together.
 _CONNECTION = 100_000
 # A forked agent process shares most of its pages with the others. This much is its own.
-_FORKED = 8 * MIB
+_FORKED = 6 * MIB
 # The broker, the fork server and the recorder.
-_SERVICES = 100 * MIB
-# Recording takes this much per recorded number of the inputs, up to the size of the writer's buffers.
-_RECORDED_NUMBER, _RECORD_BUFFERS = 1000, 150 * MIB
+_SERVICES = 150 * MIB
+# Recording takes this much per value that is recorded in a round, up to the size of the writer's buffers.
+_RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
 # Bytes per row of a record that is read whole.
 _RECORD_ROW = 48
 
@@ -161,8 +161,8 @@ def estimate(
         message, advice = 0, "check the run on a machine with more memory"
     expected = total + _sizes.loading_memory(size)
     if recorded:
-        share = min(1.0, spec.record.agents / max(1, size.agents))
-        expected += min(_RECORD_BUFFERS, int(_RECORDED_NUMBER * size.numbers * share))
+        values = max(1, columns) * min(spec.record.agents, size.agents)
+        expected += min(_RECORD_BUFFERS, _RECORDED_VALUE * values)
     least, least_per_process = (_sizes.lower_estimate(value) for value in (total, largest))
     return Estimate(expected, least, least_per_process, message, columns, advice)
 

@@ -34,7 +34,7 @@ def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
     totals = rounds * alternatives
     return Footprint(
         agent=5000 + 100 * alternatives + 250 * rounds + 8 * totals,
-        lockstep_agent=5000 + 100 * alternatives + 80 * rounds,
+        lockstep_agent=2000 + 100 * alternatives + 80 * rounds,
         process=80 * totals,
         judge=20 * rounds * size.agents,
         message=alternatives,
@@ -48,7 +48,7 @@ def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
     # All preferences travel in one message, in which a normalised score of at least 2^16 takes five bytes.
     scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)
     return Footprint(
-        agent=16 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),
+        agent=9 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),
         message=sum(5 if score >= 1 << 16 else 1 for row in scores for score in row),
         advice="use fewer agents or items; environment.capacities lets one item stand for several equal ones",
     )

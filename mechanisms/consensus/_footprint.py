@@ -28,9 +28,9 @@ def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
         width = len(next(iter(size.private.values()))["value"])
     if spec.mechanism.primitive == "set":
         return Footprint(
-            agent=size.agents * (400 + 40 * width),
+            agent=size.agents * (600 + 60 * width),
             lockstep_agent=size.agents * 400 + 200 * width,
             message=9 * width * (size.degree if size.degree < size.agents - 1 else 1),
             advice='the primitives "tree" and "ratio" compute a mean without collecting all values',
         )
-    return Footprint(agent=5000 + 200 * width, advice="use fewer agents or shorter vectors")
+    return Footprint(agent=4000 + 250 * width, advice="use fewer agents or shorter vectors")

@@ -15,7 +15,7 @@ def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the clearing mechanism, whose programs are dense matrices over the periods."""
     periods = spec.environment.periods
     return Footprint(
-        agent=20_000 + 100 * periods**2,
+        agent=30_000 + 150 * periods**2,
         process=200 * periods**2,
         message=8 * periods,
         advice="use fewer agents, or split environment.periods among several runs",

@@ -55,7 +55,7 @@ class Maxmin(Mechanism):
         CONTRACTION: "the outcome is computed exactly by flooding, without an iteration",
     }
     says = "the links that the sender reports needing, or the smallest share that it has seen"
-    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate")
+    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate_maxmin")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the scenario has settings that maxmin does not support.

@@ -23,4 +23,4 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate a two-sided market."""
-    return Footprint(agent=10_000)
+    return Footprint(agent=4000 + 2000 * size.edges // max(1, size.agents))

@@ -22,12 +22,23 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
     )
 
 
-def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the trading post or max-min sharing."""
-    needs = sum(len(own.get("needs", ())) for own in size.private.values())
+def _count_needs(spec: Scenario, size: ProblemSize) -> tuple[int, int, int]:
+    """Return the number of links in use, of needs, and of pairs of one agent's needs."""
     if not size.private and (draw := spec.environment.draw) is not None:
         needs = draw.agents * draw.each[0]
-    return Footprint(
-        agent=5000 + 1000 * needs // max(1, size.agents),
-        advice="use fewer agents, or fewer links per agent",
-    )
+        return min(draw.links, needs) // 2, needs, needs * draw.each[0]  # random needs miss some links
+    counts = [len(own["needs"]) for own in size.private.values()]
+    links = sum(len(own["holds"]) for own in size.private.values())
+    return links, sum(counts), sum(count**2 for count in counts)
+
+
+def estimate_maxmin(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate max-min sharing."""
+    _, needs, _ = _count_needs(spec, size)
+    return Footprint(agent=5000 + 1000 * needs // max(1, size.agents), advice="use fewer agents or links")
+
+
+def estimate_post(spec: Scenario, size: ProblemSize) -> Footprint:
+    """Estimate the trading post, whose optimum needs a dense matrix over the links."""
+    links, _, pairs = _count_needs(spec, size)
+    return replace(estimate_maxmin(spec, size), judge=28 * links**2 + 48 * pairs)

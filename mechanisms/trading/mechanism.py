@@ -61,7 +61,7 @@ class TradingPost(Mechanism):
         "allocation_error": "largest difference to the optimum, relative to the largest amount there",
         "free_links": "links that cost nothing",
     }
-    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate")
+    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate_post")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid for unsupported [stopping] keys. In asynchronous mode, also reject the price update

@@ -115,14 +115,10 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
     counts = np.bincount(who)
     # List all pairs of links that the same agent needs. Each pair contributes to the Hessian, because the
     # price of one link affects the demand for the other.
-    ends = np.cumsum(counts)
-    couples = [
-        (i, j, k)
-        for i, end in enumerate(ends)
-        for j in range(end - counts[i], end)
-        for k in range(end - counts[i], end)
-    ]
-    agent, one, other = np.array(couples).T
+    partners, first = counts[who], (np.cumsum(counts) - counts)[who]
+    one = np.repeat(np.arange(len(who)), partners)
+    other = np.arange(len(one)) - (np.cumsum(partners) - partners - first)[one]
+    agent = who[one]
     one, other, product = what[one], what[other], need[one] * need[other]
     # Start from prices so high that no link's demand exceeds its supply.
     least = np.full(size, np.inf)

@@ -12,8 +12,8 @@ from vicinal.topologies import _sizes, from_python
 
 # The agents and the width of each problem. A width below 96 is the mechanism's limit, or keeps the test fast.
 SIZES = {
-    **dict.fromkeys(("private-goods", "public-goods", "summary", "peak-price"), (3, 96)),
-    **dict.fromkeys(("consensus", "consensus-set", "apex-voting"), (3, 300)),
+    **dict.fromkeys(("private-goods", "public-goods", "summary", "price-search", "peak-price"), (3, 96)),
+    **dict.fromkeys(("consensus", "consensus-set", "consensus-minimum", "apex-voting"), (3, 300)),
     **dict.fromkeys(("trading-post", "maxmin", "clearing", "apex-allocation"), (3, 96)),
     **dict.fromkeys(("unicast", "multicast", "linear"), (2, 16)),
     **dict.fromkeys(("clarke", "proportional", "apex-matching"), (2, 32)),
