@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import AgentResult, Allocation, Column, OutcomeSpec, OutcomeTable
     from vicinal.interface.section import Section
     from vicinal.interface.strategies import STRATEGIES, Lie, Strategy, StrategyContext
+    from vicinal.mechanisms.apex.generic.budgeting import Budgeting
     from vicinal.mechanisms.apex.generic.mechanism import ApexMechanism
     from vicinal.mechanisms.apex.generic.problem import ApexObjective
     from vicinal.mechanisms.fair.general.mechanism import FairSharing
@@ -61,6 +62,7 @@ __all__ = [
     "Amounts",
     "ApexMechanism",
     "ApexObjective",
+    "Budgeting",
     "Check",
     "Column",
     "Component",
@@ -133,6 +135,7 @@ _EXPORTS = {
     "interface.outcome": ("AgentResult", "Allocation", "Column", "OutcomeSpec", "OutcomeTable"),
     "interface.section": ("Section",),
     "interface.strategies": ("STRATEGIES", "Lie", "Strategy", "StrategyContext"),
+    "mechanisms.apex.generic.budgeting": ("Budgeting",),
     "mechanisms.apex.generic.mechanism": ("ApexMechanism",),
     "mechanisms.apex.generic.problem": ("ApexObjective",),
     "mechanisms.fair.general.mechanism": ("FairSharing",),

@@ -2,6 +2,8 @@
 and that it reports faulty optimisers.
 """
 
+import itertools
+
 import networkx as nx
 import numpy as np
 import pyarrow.parquet as pq
@@ -10,12 +12,14 @@ import pytest
 import vicinal
 from tests.docs.blocks import DOCS
 from tests.mechanisms.apex_problems import Faulty, Items, Voting
-from vicinal.mechanisms import STRATEGIES
+from vicinal.interface.direct import _instantiate
+from vicinal.mechanisms import STRATEGIES, ApexObjective
 from vicinal.mechanisms.apex.generic._menu import OptimiserMenu
 from vicinal.runner.commands.cli import main
 from vicinal.runner.show._outcome import format_outcome
-from vicinal.topologies import load_scenario
+from vicinal.topologies import ScenarioError, load_scenario
 
+BUDGETING = "apex-budgeting-4"
 SCORES = {0: [8.0, 3.1, 0.0], 1: [700.0, 530.0, -100.0], 2: [0.37, 1.0, 0.0]}
 
 
@@ -111,13 +115,55 @@ def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
 
 def test_sweep_accepts_an_outcome_column_named_like_a_metric(tmp_path):
     options = ["--set", "mechanism.rounds=10", "--seeds", "0-0", "--jobs", "1", "--lockstep", "--quiet"]
-    assert main(["sweep", str(DOCS / "examples/apex/budgeting.toml"), *options, "--out", str(tmp_path)]) == 0
+    assert main(["sweep", BUDGETING, *options, "--out", str(tmp_path)]) == 0
     (row,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
     assert (row["kept"], row["regret"]) == (True, None)
 
 
 def test_misreport_loses_against_fixed_bids():
-    game = load_scenario(DOCS / "examples/apex/budgeting.toml", ["mechanism.rounds=10"]).game()
+    game = load_scenario(BUDGETING, ["mechanism.rounds=10"]).game()
     payoff = Voting.deviations.unilateral_payoffs(game, {}, ["a01"])["a01"]
     honest, flattened = (payoff(STRATEGIES["scale"](size), 0) for size in (1.0, 0.1))
     assert flattened < honest
+
+
+def test_budgeting_maximises_the_objective():
+    loaded = load_scenario(BUDGETING)
+    problem, inputs = _instantiate(loaded.rules), {i: own["value"] for i, own in loaded.private.items()}
+    plans = [np.array(x) for x in itertools.product((0, 1), repeat=5) if np.dot(x, problem.costs) <= 100]
+    for weights in np.random.default_rng(0).uniform(0, 0.05, (20, 4)):
+        objective = ApexObjective(problem, inputs, weights, None)
+        assert objective(problem.optimise(objective)) == pytest.approx(max(map(objective, plans)))
+
+
+@pytest.mark.parametrize(
+    ("override", "message"),
+    [
+        ("mechanism.costs=[1,2]", "mechanism.costs: .*5 numbers"),
+        ("mechanism.funds=0", "mechanism.funds"),
+        ("environment.values.a02=[1,2]", "a02: .*2 scores for 5 projects"),
+        ("mechanism.charges=quadratic", "Budgeting does not implement gradient"),
+    ],
+)
+def test_bad_input_is_refused_before_the_run(override, message):
+    with pytest.raises(ScenarioError, match=message):
+        load_scenario(BUDGETING, [override])
+
+
+def test_an_input_of_another_length_is_named(tmp_path):
+    scores = {**SCORES, 1: [1.0, 0.0]}
+    with pytest.raises(vicinal.RunFailed, match="agent 1 has 2 entries, and that of agent 0 has 3"):
+        vicinal.run(nx.path_graph(3), mechanism=Voting, private=scores, lockstep=True, out=tmp_path / "run")
+
+
+def test_a_common_outcome_is_drawn_once(tmp_path):
+    overrides = {"mechanism.rounds": 5}
+    result = vicinal.run(BUDGETING, overrides=overrides, lockstep=True, plot=False, out=tmp_path / "run")
+    (axes,) = result.plot(what="outcome").axes
+    assert [label.get_text() for label in axes.get_xticklabels()][:2] == ["pool", "library"]
+    assert [bar.vertices[1, 1] for bar in axes.collections[0].get_paths()] == result.allocation["a00"]
+
+
+@pytest.mark.parametrize("name", [BUDGETING, "fair-unequal-3"])
+def test_classes_of_vicinal_run_in_the_standard_images(name, tmp_path):
+    assert main(["compose", name, "--out", str(tmp_path / "project")]) == 0

@@ -1,6 +1,7 @@
 """Test fair sharing with user-defined valuations and per-agent types, priors and minimum shares."""
 
 import itertools
+import math
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -102,3 +103,34 @@ def test_bayesian_misreports_lose_in_expectation():
     payoff = FairSharing.deviations.unilateral_payoffs(load_scenario(EXAMPLE).game(), {}, ["a01"])["a01"]
     low, honest, high = (payoff(STRATEGIES["scale"](size), 0) for size in (0.4, 1.0, 1.6))
     assert max(low, high) < honest
+
+
+@pytest.mark.parametrize(
+    ("value", "slope", "keys", "shares"),
+    [
+        (math.sqrt, lambda x: 0.5 / math.sqrt(x), {"capacity": 13.0}, [4, 9]),
+        (math.log, lambda x: 1 / x, {"capacity": 1e-8}, [4e-9, 6e-9]),
+        (math.log, lambda x: 1 / x, {"cost": 0.025}, [4, 6]),
+        (
+            lambda x: math.log(x - 1),
+            lambda x: 1 / (x - 1),
+            {"capacity": 12.0, "minimums": {"a": 2, "b": 2}},
+            [5, 7],
+        ),
+    ],
+)
+def test_valuations_may_have_an_infinite_slope(value, slope, keys, shares):
+    own = configure(types={"a": [2.0], "b": [3.0]}, **keys)
+    own.value, own.slope = lambda x, theta: theta * value(x), lambda x, theta: theta * slope(x)
+    assert own._tabulate("ab").shares.ravel() == pytest.approx(shares, rel=1e-12, abs=0)
+
+
+@pytest.mark.parametrize("supply", [{"capacity": 1e12}, {"cost": 1e-13}])
+def test_a_practically_unlimited_supply_saturates_all_agents(supply):
+    table = configure(types={"a": [2.0], "b": [3.0]}, **supply)._tabulate("ab")
+    assert table.shares.ravel() == pytest.approx([4, 6], rel=1e-10)
+
+
+def test_minimums_may_fill_the_capacity():
+    keys = {"mechanism.minimums": {"a00": 0.1, "a01": 0.2}, "mechanism.capacity": 0.3}
+    assert load_scenario("fair-unequal-3", keys).rules["capacity"] == 0.3

@@ -65,7 +65,8 @@ def test_a_bundled_family_is_what_everything_else_relies_on(name, overrides):
 
 
 def test_every_family_has_a_bundled_scenario():
-    assert set(smallest()) == set(plugins.names())
+    classes = {"vicinal.mechanisms:Budgeting", "vicinal.mechanisms:FairSharing"}
+    assert set(smallest()) == set(plugins.names()) | classes
 
 
 @pytest.fixture

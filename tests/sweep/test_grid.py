@@ -6,7 +6,15 @@ import tomllib
 
 import pytest
 
-from vicinal.runner.commands.sweep.grid import cells, check, combinations, known_keys, read_grid, typed
+from vicinal.runner.commands.sweep.grid import (
+    cells,
+    check,
+    combinations,
+    known_keys,
+    own_keys,
+    read_grid,
+    typed,
+)
 from vicinal.runner.errors import UserError
 from vicinal.topologies import bundled
 
@@ -62,9 +70,11 @@ def test_a_key_given_twice_is_refused():
 def test_every_key_that_a_bundled_scenario_uses_is_known():
     known = known_keys()
     for name, _, path in bundled():
-        for section, table in tomllib.loads(path.read_text("utf-8")).items():
+        data = tomllib.loads(path.read_text("utf-8"))
+        of_class = own_keys(name, ()) if ":" in data.get("mechanism", {}).get("name", "") else set()
+        for section, table in data.items():
             keys = [f"{section}.{key}" for key in table] if isinstance(table, dict) else [section]
-            assert set(keys) <= known, name
+            assert set(keys) <= known | of_class, name
 
 
 def test_a_value_that_never_fits_is_a_mistake():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import statistics
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -21,12 +22,27 @@ ROUNDING = 1e-9
 
 
 @contextmanager
-def locate_errors(agent: str, step: str) -> Iterator[None]:
-    """Re-raise any error from the user's code with the agent's id and ``step``, a description of its task."""
+def locate_errors(agent: str, step: str, hint: str = "") -> Iterator[None]:
+    """Re-raise any error from the user's code with the agent's id, ``step``, which describes its task, and a
+    ``hint`` at a possible cause.
+    """
     try:
         yield
     except Exception as error:
-        raise AgentError(f"agent {agent}, {step}: {type(error).__name__}: {error}") from error
+        raise AgentError(f"agent {agent}, {step}: {type(error).__name__}: {error}{hint}") from error
+
+
+def compare_lengths(inputs: Mapping[str, Any]) -> str:
+    """Return a hint that names an input whose length differs from the most common one, or "" if none does.
+
+    Such inputs are not refused, because some problems allow them.
+    """
+    lengths = {agent: len(own) for agent, own in inputs.items() if isinstance(own, list)}
+    if len(set(lengths.values())) < 2:
+        return ""
+    usual = statistics.mode(lengths.values())
+    odd, other = (next(i for i, n in lengths.items() if (n == usual) == same) for same in (False, True))
+    return f"; the input of agent {odd} has {lengths[odd]} entries, and that of agent {other} has {usual}"
 
 
 def read_range(problem: ApexProblem[Any], private: Any) -> tuple[float, float]:

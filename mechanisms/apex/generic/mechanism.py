@@ -17,7 +17,13 @@ from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec, _ColumnL
 from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
 from vicinal.mechanisms.apex.bidding import LOWEST, RULES, BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
-from vicinal.mechanisms.apex.generic._menu import ROUNDING, OptimiserMenu, locate_errors, read_range
+from vicinal.mechanisms.apex.generic._menu import (
+    ROUNDING,
+    OptimiserMenu,
+    compare_lengths,
+    locate_errors,
+    read_range,
+)
 from vicinal.mechanisms.apex.generic.problem import ApexProblem
 from vicinal.mechanisms.apex.units import UNIT, chance, following
 from vicinal.node.consensus.sealed import drawn_secret
@@ -34,6 +40,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 T = TypeVar("T")
+_REQUIRED = ("optimise", "feasible", "utility", "utility_range")
+_QUADRATIC = ("gradient", "hessian", "constraints")
 _BISECTIONS = 12
 # Send an empty message after this many optimiser calls, so that a busy agent does not seem to have failed.
 _SOLVES_PER_MESSAGE = 50
@@ -98,6 +106,12 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         self._require("start", 0.0 < self.start <= self.cap, "a number > 0 and at most mechanism.cap")
         self._require("optimiser_error", 0.0 <= self.optimiser_error < math.inf, "a finite number >= 0")
         self._require("max_gain", self.max_gain is None or self.max_gain > 0.0, "a number > 0")
+        for key, methods in (("name", _REQUIRED), ("charges", _QUADRATIC if self.charges != "exact" else ())):
+            missing = [f"{x}()" for x in methods if getattr(type(self), x) is getattr(ApexProblem, x)]
+            if missing:
+                got = f"{type(self).__name__} does not implement {', '.join(missing)}"
+                other = ', or charges = "exact"' if key == "charges" else ""
+                raise invalid(f"mechanism.{key}", got, f"a class that does{other}")
         for agent, own in values.items():
             try:
                 read_range(self, own)
@@ -111,9 +125,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         """
         texts = yield from self._exchange("inputs", json.dumps(private), routes, shapes.exactly(str))
         with locate_errors(agent, "reading the inputs"):
-            menu = OptimiserMenu(
-                self, {i: json.loads(x) for i, x in texts.items()}, agent, self.optimiser_error
-            )
+            inputs = {i: json.loads(x) for i, x in texts.items()}
+            menu, hint = OptimiserMenu(self, inputs, agent, self.optimiser_error), compare_lengths(inputs)
         terms = BiddingRules(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
@@ -132,7 +145,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             if t == self.rounds:
                 break
             bid = units / UNIT
-            with locate_errors(agent, f"decision {t + 1}"):
+            with locate_errors(agent, f"decision {t + 1}", hint):
                 outcome = menu.decide([x[0] / UNIT for x in revealed.values()])
                 charge = menu.price(t, outcome, bid) if self.charges == "exact" else menu.quadratic_price(bid)
                 account.charged(charge, menu.utility(outcome))

@@ -8,19 +8,37 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_HALVINGS = 48
+# Valuations are not evaluated below this share, because their slope may be infinite at 0.
+TINY = 1e-40
+_HUGE = 1e100
+_PRECISION = 2.0**-48
+
+
+def _bisect(below: Callable[[float], bool], low: float, high: float) -> tuple[float, float]:
+    """Narrow [low, high] around the point at which ``below`` becomes false. The precision is relative to
+    that point, however wide the interval is.
+    """
+    while high - (floor := max(low, TINY)) > _PRECISION * high:
+        middle = math.sqrt(floor) * math.sqrt(high) if high > 4.0 * floor else 0.5 * (floor + high)
+        low, high = (middle, high) if below(middle) else (low, middle)
+    return low, high
+
+
+def bound_share(marginal: Callable[[float], float], minimum: float, cost: float, capacity: float) -> float:
+    """Return an upper bound on the share that an agent would get if it were alone."""
+    share = max(minimum, TINY)
+    while share < min(capacity, _HUGE) and marginal(share) > 2.0 * cost * share:
+        share *= 2.0
+    return min(share, capacity)
 
 
 def find_demand(marginal: Callable[[float], float], price: float, low: float, high: float) -> float:
     """Return an agent's demand: the smallest x in [low, high] with ``marginal(x) <= price``, else
     ``high``.
     """
-    if marginal(low) <= price:
+    if marginal(max(low, TINY)) <= price:
         return low
-    for _ in range(_HALVINGS):
-        middle = 0.5 * (low + high)
-        low, high = (middle, high) if marginal(middle) > price else (low, middle)
-    return high
+    return _bisect(lambda x: marginal(x) > price, low, high)[1]
 
 
 def clear(
@@ -35,10 +53,7 @@ def clear(
     def supply(price: float) -> float:
         return min(capacity, 0.5 * price / cost) if cost else capacity
 
-    low, high = 0.0, dearest
-    for _ in range(_HALVINGS):
-        price = 0.5 * (low + high)
-        low, high = (price, high) if math.fsum(d(price) for d in demands) > supply(price) else (low, price)
+    low, high = _bisect(lambda price: math.fsum(d(price) for d in demands) > supply(price), 0.0, dearest)
     most, least = [d(low) for d in demands], [d(high) for d in demands]
     jump = math.fsum(most) - math.fsum(least)
     part = min(max((supply(high) - math.fsum(least)) / jump, 0.0), 1.0) if jump > 0.0 else 0.0

@@ -19,7 +19,7 @@ from vicinal.interface.outcome import Allocation
 from vicinal.interface.strategies import Strategy
 from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
 from vicinal.mechanisms.fair import valuations
-from vicinal.mechanisms.fair.general._shares import clear, find_demand
+from vicinal.mechanisms.fair.general._shares import TINY, bound_share, clear, find_demand
 from vicinal.mechanisms.fair.general._taxes import find_best_lie, solve_bayesian, solve_dominant
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.errors import AgentError, TooFew
@@ -151,7 +151,11 @@ class FairSharing(SealedMechanism[float]):
             valid = len(prior) == len(self.types[i]) and min(prior) > 0.0 and math.isclose(sum(prior), 1.0)
             self._require("priors", valid, f"a probability > 0 for each type of agent {i}, summing to 1")
         least = math.fsum(map(self._minimum, values))
-        bounded = self.cost > 0.0 if self.capacity is None else self.capacity > 0.0 and self.capacity >= least
+        bounded = (
+            self.cost > 0.0
+            if self.capacity is None
+            else self.capacity > 0.0 and (self.capacity >= least or math.isclose(self.capacity, least))
+        )
         self._require(
             "capacity", bounded, f"a number > 0 that covers the minimums ({least:g}), or only a cost"
         )
@@ -175,7 +179,7 @@ class FairSharing(SealedMechanism[float]):
         Raise ValueError unless, on each sampled interval, the secant's slope lies between the slopes at the
         two ends.
         """
-        for a, b in itertools.pairwise(np.linspace(self._minimum(agent), most, 65).tolist()):
+        for a, b in itertools.pairwise(np.linspace(max(self._minimum(agent), TINY), most, 65).tolist()):
             first, last = self.value(a, theta), self.value(b, theta)
             low, high = ((b - a) * self.slope(x, theta) for x in (b, a))
             if relative(max(low - last + first, last - first - high, 0.0), first, last, high) > _TOLERANCE:
@@ -187,9 +191,12 @@ class FairSharing(SealedMechanism[float]):
     def _tabulate(self, agents: Sequence[str]) -> _SharingTable:
         sets = [self.types[i] for i in agents]
         shape, pairs = tuple(map(len, sets)), [(i, theta) for i in agents for theta in self.types[i]]
-        dearest = max(0.0, *(self._marginal(theta, self._minimum(i)) for i, theta in pairs))
+        dearest = max(0.0, *(self._marginal(theta, max(self._minimum(i), TINY)) for i, theta in pairs))
         capacity = self.capacity or math.inf
-        most = min(capacity, 0.5 * dearest / self.cost) if self.cost else capacity
+        most = max(
+            bound_share(functools.partial(self._marginal, theta), self._minimum(i), self.cost, capacity)
+            for i, theta in pairs
+        )
         demand = {}
         for i, theta in pairs:
             low, marginal = self._minimum(i), functools.partial(self._marginal, theta)

@@ -220,7 +220,8 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
         raise UserError(f"days = {days}: expected 1 to 3650")
     _limits.require(loaded, _limits.Execution("containers"), warn)
     guarantee.require(loaded, warn)
-    if loaded.import_path and not loaded.own_modules and images == IMAGES:
+    packages = {name.partition(":")[0].partition(".")[0] for name in loaded._own_classes()}
+    if packages - {"vicinal"} and not loaded.own_modules and images == IMAGES:
         raise UserError(
             "the scenario uses a custom class that is not defined in the scenario's directory; put "
             "its module there, or pass --images with images that contain it"

@@ -50,6 +50,11 @@ def list_drawings(runs: Sequence[Run], agents: Sequence[str], only: str | None =
     bars: dict[str, list[Mapping[str, Any]]] = {}
     for k, (run, table) in enumerate(zip(runs, tables, strict=True)):
         for column in _select_columns(table, only):
+            if column.kind == "amounts" and len(column.entries) > 1 and column.unanimous and not runs[1:]:
+                names, row = {name: name for name in column.entries}, column.row(next(iter(table.rows)))
+                draw = partial(_draw_bars, names, [row], frozenset())
+                drawings.append((f"{column.name.capitalize()}, the same for all agents", _BAR_HEIGHT, draw))
+                continue
             if column.kind in ("lottery", "actions") or len(column.entries) > _MOST_ENTRIES:
                 title, inches, draw = _plan_vector(table, column, labels)
                 drawings.append((f"{run.label}: {title}" if runs[1:] else title, inches, draw))

@@ -59,7 +59,7 @@ CASES = {
         HUB,
     ),
     "own DirectMechanism": (ROOT / "docs/examples/auction/auction.toml", {}),
-    "own ApexMechanism": (ROOT / "docs/examples/apex/budgeting.toml", {"mechanism.rounds": 2}),
+    "own ApexMechanism": (ROOT / "topologies/apex-budgeting-4.toml", {"mechanism.rounds": 2}),
     "own FairSharing": (ROOT / "docs/examples/tenants/tenants.toml", {}),
     "own Environment": (ROOT / "docs/examples/pool/pool.toml", RING),
     "own Environment without a table": (ROOT / "tests/mechanisms/own/road.toml", {}),
