@@ -25,7 +25,7 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
     The overview shows overloaded limits first, then those with the highest prices.
     """
     prices, conflict = found.numbers.get("limit_prices", {}), found.numbers.get("conflict", {})
-    uses = {name: _chart_uses(game, found, name) for name in sorted(game.rules["limits"])}
+    uses = _assign_colours({name: _chart_uses(game, found, name) for name in sorted(game.rules["limits"])})
     names = sorted(uses, key=lambda name: (name not in conflict, -largest(np.abs(prices.get(name, 0.0)))))
     charts = [replace(uses[name], subject="") for name in names[:_MOST]]
     if len(names) > _MOST:
@@ -42,6 +42,20 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
 
     charts.append(chart_prices("Prices of the limits", names[:_MOST]))
     return [*charts, *uses.values(), *(chart_prices(f"Price of {name}", [name], name) for name in uses)]
+
+
+def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
+    """Give each layer the colour that it has in other charts, unless its own chart already uses that."""
+    known: dict[str, int] = {}
+    coloured = dict(charts)
+    for name, chart in sorted(charts.items(), key=lambda item: -len(item[1].stacked)):
+        colours: dict[str, int] = {}
+        for label in sorted(chart.stacked, key=lambda label: label not in known):
+            free = [k for k in range(_MOST + 1) if k not in colours.values()]
+            colours[label] = known[label] if known.get(label) in free else free[0]
+            known.setdefault(label, colours[label])
+        coloured[name] = replace(chart, colours=colours)
+    return coloured
 
 
 def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, str]:

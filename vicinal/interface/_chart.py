@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,6 +14,7 @@ class PeriodChart:
         stacked: label -> values. Negative values are stacked downwards.
         lines: label -> values.
         subject: if not empty, the chart is about this one item and is drawn only on request.
+        colours: stacked label -> position in the palette, so that a label keeps its colour across charts.
     """
 
     key: str
@@ -22,6 +23,7 @@ class PeriodChart:
     stacked: dict[str, list[float]]
     lines: dict[str, list[float]]
     subject: str = ""
+    colours: dict[str, int] = field(default_factory=dict)
 
     @property
     def selector(self) -> str:

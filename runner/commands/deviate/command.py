@@ -251,7 +251,8 @@ def show(report: DeviationReport, out: Path, console: Console) -> None:
     who = shown_agents(report.agents)
     table = titled(f"{report.scenario}: {who} plays {report.strategy} ({report.mechanism})", console)
     for name in _columns(report):
-        table.add_column(name, justify="right", no_wrap=True)
+        # In a narrow terminal, wrap the allocation instead of cutting digits off every column.
+        table.add_column(name, justify="right", no_wrap=name != "gets", overflow="fold")
     for point in report.points:
         table.add_row(*_row(report, point), style="bold" if point.size == report.honest_size else None)
     console.print(table)

@@ -22,8 +22,8 @@ def list_charts(run: Run) -> list[PeriodChart]:
 def draw_chart(chart: PeriodChart, axes: Any, inches: float) -> None:
     """Draw a chart's stacked bars and stepped lines over time periods, with a legend on the right."""
     above, below, handles = np.zeros(1), np.zeros(1), []
-    for layer, colour in zip(chart.stacked.values(), cycle(PALETTE)):
-        values = np.array(layer)
+    for k, (label, layer) in enumerate(chart.stacked.items()):
+        values, colour = np.array(layer), PALETTE[chart.colours.get(label, k) % len(PALETTE)]
         base = np.where(values < 0, below, above)
         handles.append(axes.stairs(base + values, baseline=base, fill=True, color=colour, alpha=0.6))
         above, below = above + np.maximum(values, 0), below + np.minimum(values, 0)

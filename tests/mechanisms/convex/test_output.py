@@ -44,3 +44,15 @@ def test_compare_runs_both_rules_on_a_table_of_devices():
 def test_show_lists_the_devices(capsys):
     assert main(["show", STREET]) == 0
     assert "car  device vehicle  power" in capsys.readouterr().out
+
+
+def test_an_agent_keeps_its_colour_in_all_charts():
+    result = run(STREET, {"environment.limits.plug": {"agents": ["van"], "upper": 20}})
+    all_three, van = result.plot(what=["loads:transformer", "loads:plug"]).axes
+    assert van.patches[0].get_facecolor() == all_three.patches[2].get_facecolor()
+
+
+def test_deviate_keeps_its_numbers_whole_in_a_narrow_terminal(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "66")
+    assert main(["deviate", STREET, "--agent", "van", "--strategy", "overstate", "--size", "1.5"]) == 0
+    assert "…" not in capsys.readouterr().out

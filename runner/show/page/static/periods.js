@@ -36,7 +36,7 @@ function shape(name, attributes, text = "") {
   return made;
 }
 
-function draw({ title, unit, stacked, lines }) {
+function draw({ title, unit, stacked, lines, colours = {} }) {
   const periods = Object.values(lines)[0].length;
   const above = Array(periods).fill(0), below = Array(periods).fill(0);
   const layers = Object.entries(stacked).map(([name, values]) => [name, values.map((value, t) => {
@@ -57,7 +57,7 @@ function draw({ title, unit, stacked, lines }) {
   };
   layers.forEach(([name, bars], k) => {
     const path = bars.map(([from, to], t) => `M${x(t)},${y(from)} V${y(to)} H${x(t + 1)} V${y(from)} Z`).join(" ");
-    add(name, path, "m0,-4 h16 v8 h-16 Z", { fill: COLOURS[k % COLOURS.length], opacity: 0.7 });
+    add(name, path, "m0,-4 h16 v8 h-16 Z", { fill: COLOURS[(Object.hasOwn(colours, name) ? colours[name] : k) % COLOURS.length], opacity: 0.7 });
   });
   Object.entries(lines).forEach(([name, values], k) => {
     const path = values.map((value, t) => `${t ? "L" : "M"}${x(t)},${y(value)} H${x(t + 1)}`).join(" ");
