@@ -145,9 +145,9 @@ class Ledger:
         """Return the decision with this number, or None."""
         return next(iter(self._select("WHERE number = ?", number)), None)
 
-    def latest(self, count: int = 1) -> list[Decision]:
-        """Return the ``count`` decisions with the highest numbers, in ascending order."""
-        return self._select("ORDER BY number DESC LIMIT ?", count)[::-1]
+    def latest(self, count: int = 1, below: int = _LARGEST) -> list[Decision]:
+        """Return the ``count`` decisions with the highest numbers less than ``below``, in ascending order."""
+        return self._select("WHERE number < ? ORDER BY number DESC LIMIT ?", below, count)[::-1]
 
     def decisions(self, first: int | None = None, last: int | None = None) -> Iterator[Decision]:
         """Iterate over the decisions numbered ``first`` to ``last`` inclusive, in ascending order."""

@@ -47,6 +47,16 @@ def test_the_totals_follow_new_decisions_and_late_confirmations(ledger):
         view.read("b", 3, None, "")
 
 
+def test_entries_from_a_clock_that_jumped_ahead_do_not_hide_the_current_ones(ledger):
+    view, today = LedgerView(ledger.path.parent), int(time.time() // DAY)
+    for number in range(today + 100, today + 110):
+        ledger.write(decide(number, "fallback"))
+    assert view.read(None, 1, None, "")["totals"]["fallback"] == 10
+    ledger.write(decide(today))
+    shown = view.read(None, 1, None, "")
+    assert (shown["last"], shown["totals"]["confirmed"], shown["totals"]["fallback"]) == (today, 1, 10)
+
+
 def test_a_file_that_is_no_ledger_is_refused_before_the_port_is_opened(tmp_path, capsys):
     (tmp_path / "ledger.sqlite").write_text("not a database, but long enough to have a header" * 4)
     assert main(["page", str(tmp_path)]) == 2

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import threading
+import time
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -35,12 +36,14 @@ class _RunningTotals:
     _next: int | None = None
 
     def update(self, ledger: Ledger, newest: int) -> Totals:
-        """Return the totals up to the decision ``newest``."""
+        """Return the totals of all entries, given the number of the member's latest decision."""
         # A restarted member may replace its latest entries, and an unconfirmed one may change at any time.
         settled, recent = newest - KEPT, []
+        if self._next is not None and self._next > settled + 1:  # the clock was set back
+            self._final, self._unconfirmed, self._next = Totals(), [], None
         final, unconfirmed = copy.copy(self._final), []
         earlier = filter(None, map(ledger.get, self._unconfirmed))
-        for decisions in (earlier, ledger.decisions(self._next, newest)):
+        for decisions in (earlier, ledger.decisions(self._next)):
             for decision in decisions:
                 if decision.number > settled:
                     recent.append(decision)
@@ -97,6 +100,10 @@ class LedgerView:
 
     def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
         latest, labels = ledger.latest(KEPT), ledger.load_labels()
+        # A study's ledger holds decisions but no state of an agent.
+        simulated = bool(latest) and not ledger.load_state()
+        if not simulated:  # a clock that once jumped ahead has left entries for future intervals
+            latest = ledger.latest(KEPT, below=int(time.time() // ledger.interval) + KEPT) or latest
         oldest = next(ledger.decisions(), None)
         newest = latest[-1].number if latest else 0
         # A replaced ledger may reuse the inode, but it then begins with another decision.
@@ -108,8 +115,7 @@ class LedgerView:
             "member": ledger.member,
             "interval": ledger.interval,
             "resources": ledger.resources,
-            # A study's ledger holds decisions but no state of an agent.
-            "simulated": bool(latest) and not ledger.load_state(),
+            "simulated": simulated,
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
             "last": newest if until is None else min(until, newest),
