@@ -87,6 +87,10 @@ def describe_default_draw(
     if kind.agent_table is None or not written:
         return []
     stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
+    *sections, _ = kind.agent_table.split(".")
+    if len(sections) > 1:
+        # Other tables of the section say nothing about the values, although they have keys such as `file`.
+        stated = stated.get(sections[0], {}).get(sections[1], {})
     if _has_key(stated, _STATED | {kind.agent_table.rpartition(".")[2]}):
         return []
     notice = (

@@ -14,6 +14,7 @@ from vicinal.interface import plugins
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, ScenarioError, listed, shown
 from vicinal.topologies._edge_sources import convert_graph
+from vicinal.topologies._named_links import assign_link_ids, rename_needs, restrict_needs
 from vicinal.topologies._node_attributes import lacks_utilities, read_attributes
 from vicinal.topologies._scenario_inputs import name_agents
 from vicinal.topologies._table_columns import keep_values
@@ -79,12 +80,17 @@ def load(
         kind = _kind(data, told=told)
         section = data["environment"]
         unstated = utilities is None and kind is not None and lacks_utilities(data, kind)
+        link_ids, shared = dict[str, str](), dict[str, Any]()
         if capacities is not None and isinstance(section, dict):
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
             # If the capacities are a pandas Series, use its labels as the names of goods. Do not use them
             # to name network links, because they may be invalid as link ids.
             if kind is not None and "capacities" in shared:
                 shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
+            if kind is not None and "links" in shared:
+                link_ids = assign_link_ids(_amounts(capacities), nodes or {}, notes)
+                amounts = {link_ids[str(name)]: x for name, x in _amounts(capacities).items()}
+                shared = kind.shared(amounts, list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
                 # Reject the `capacities` argument if it would overwrite more than amounts. Some [environment]
                 # keys also say which agents use each resource.
@@ -104,6 +110,9 @@ def load(
                 del data["utilities"]  # The `utilities` argument replaces the file that the scenario names.
             agents = nodes or name_agents(data, path.parent)
             table = put(data, kind, utilities, agents, list(named) if isinstance(named, dict) else None)
+            rename_needs(section.get("needs"), link_ids)
+        elif nodes is not None and "needs" in shared and not shared.get("hosted"):
+            restrict_needs(shared["needs"], data["topology"].get("edges", ()), notes)
         elif kind is not None and path == PLACE:
             drawn = lacks_utilities(data, kind)
     if capacities is not None or utilities is not None:
@@ -112,6 +121,10 @@ def load(
     try:
         loaded = resolve(path, text, data, {**origin, **table.places}, seed)
     except ScenarioError as error:
+        unknown = f"{path}: mechanism.name: "
+        if kind is None and not told and str(error).startswith(unknown):
+            # The other errors concern the default environment, which the user did not ask for.
+            raise ScenarioError(str(error).partition("\n")[0]) from None
         first, rest = str(error).split("\n")[:MOST_LINES], str(error).split("\n")[MOST_LINES:]
         if not rest or not table.agents:
             raise
@@ -179,10 +192,13 @@ def _read_capacities(capacities: Any, notes: list[str]) -> Any:
     keep_values([row.said for row in rows], (), notes, scores=False)
     amounts: dict[str, Any] = {}
     for row in rows:
-        if len(row.said) != 1 or str(row.agent) in amounts:
-            got = f"{row.place}: got {shown(row.said)} for {row.agent}"
+        name, cells = str(row.agent), list(row.said.values())
+        got = f"{row.place}: got {listed([shown(cell) for cell in cells]) or 'no amount'} for {shown(name)}"
+        if name in amounts or len(cells) != 1:
             raise Invalid(Problem("capacities", got, "one row for each good, with one amount"))
-        (amounts[str(row.agent)],) = row.said.values()
+        if isinstance(cells[0], str):
+            raise Invalid(Problem("capacities", got, "a finite number"))
+        amounts[name] = cells[0]
     return amounts
 
 

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
@@ -94,7 +95,7 @@ def describe_outcome(
         if goods and not names:
             names = {"good": goods}
     return found | {
-        "labels": loaded.labels,
+        "labels": loaded.labels | loaded.graph.graph.get("outcome_labels", {}),
         "roles": dict(legend.roles),
         "suppliers": sorted(legend.givers),
         "names": names,
@@ -127,7 +128,7 @@ def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> Outcom
     """
     declared = {name: numbers.get(key) or {} for name, key in stored["declared"]}
     agents = sorted({agent for values in declared.values() for agent in values})
-    labels, roles = stored.get("labels", {}), stored.get("roles", {})
+    labels, roles = _distinguish(stored.get("labels", {})), stored.get("roles", {})
     named = [NamedColumn("role", "text", {"": roles})] if any(i in roles for i in agents) else []
     for layout in (_ColumnLayout(**column) for column in stored["layout"]):
         entries: dict[str, dict[str, Any]] = {}
@@ -148,6 +149,12 @@ def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> Outcom
     rows = {agent: {name: values.get(agent) for name, values in declared.items()} for agent in agents}
     suppliers = frozenset(stored.get("suppliers", ()))
     return OutcomeTable(tuple(declared), rows, stored["payment"], tuple(named), labels, suppliers)
+
+
+def _distinguish(labels: Mapping[str, str]) -> dict[str, str]:
+    """Add the agent's id to each label that several agents share."""
+    times = Counter(labels.values())
+    return {i: f"{i}: {label}" if times[label] > 1 else label for i, label in labels.items()}
 
 
 def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:

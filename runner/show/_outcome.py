@@ -42,6 +42,13 @@ def get_table(result: Result) -> OutcomeTable:
     return result.outcome_table or tabulate_quantities(result.quantities)
 
 
+def counts_decisions(result: Result) -> bool:
+    """Return whether ``result.play_rounds`` counts the repeated decisions behind a lottery. Each of those
+    takes several rounds of messages.
+    """
+    return any(column["kind"] == "lottery" for column in result.presentation.get("layout", ()))
+
+
 def format_outcome(result: Result, limit: int | None, *, private: bool = True) -> OutcomeText:
     """Format the outcome of a run.
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._presentation import UNMATCHED
 from vicinal.runner.show._outcome import get_table
 
 if TYPE_CHECKING:
@@ -66,7 +67,15 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
     columns: dict[str, dict[str, Any]] = (
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
     )
+    partners = {c["name"] for c in result.presentation.get("layout", ()) if c.get("of_agents")}
+    nodes = {table.labels.get(i, i): node for i, node in result.nodes.items()}
     for column in table.named:
+        if column.kind == "choice" and column.name in partners and nodes:
+            # Give partners as the graph's nodes, like the column `agent`, so that the two can be joined. A
+            # column has one type, so "(unmatched)" becomes None unless the nodes are strings.
+            alone = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
+            columns[column.name] = {i: nodes.get(name, alone) for i, name in column.entries[""].items()}
+            continue
         # Options with numeric names are ambiguous: the column ``chance.1`` normally means the option at index
         # 1, not the option named "1". Put brackets around such names if they differ from the indices.
         clash = column.kind != "actions" and any(

@@ -11,7 +11,7 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from vicinal.runner.show._outcome import OutcomeText, format_outcome
+from vicinal.runner.show._outcome import OutcomeText, counts_decisions, format_outcome
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -201,6 +201,8 @@ def _network(result: Result) -> list[Row]:
     first = result.first_round_seconds
     virtual = result.mode == "virtual"
     of_these = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
+    if counts_decisions(result):
+        of_these = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
     free = result.synchrony == "free"
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0

@@ -59,8 +59,7 @@ def test_a_network_is_shown_with_its_links_their_loads_and_where_flows_go(tmp_pa
     facts = told(follower)
     assert facts["labels"]["f01"] == "Seattle to NewYork"
     headline = follower.sketch()["verdict"]["summary"]
-    assert "(Houston to NewYork)" in headline[0]
-    assert not any(agent in line for agent in facts["labels"] for line in headline)
+    assert "(f09: Houston to NewYork)" in headline[0]
     assert "Seattle" in facts["network"]["names"]
     link = next(link for link in facts["network"]["links"] if link["name"] == "Denver--Seattle")
     assert [facts["network"]["names"][end] for end in link["ends"]] == ["Denver", "Seattle"]

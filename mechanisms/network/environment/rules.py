@@ -89,7 +89,12 @@ def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
     else:
         graph, directed = build_graph(spec.topology, spec.seed, folder)
     if network.labels:
-        graph.graph["labels"] = {**network.labels, **graph.graph.get("labels", {})}
+        given = graph.graph.get("labels", {})
+        graph.graph["labels"] = {**network.labels, **given}
+        # Flows can share a route, so the outcome shows the user's name for each flow as well.
+        graph.graph["outcome_labels"] = {
+            i: f"{given.get(i, i)}: {route}" for i, route in network.labels.items()
+        }
     if network.notes:
         graph.graph["notes"] = (*network.notes, *graph.graph.get("notes", ()))
     return graph, directed

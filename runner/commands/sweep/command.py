@@ -231,8 +231,12 @@ def show(
 ) -> None:
     """Print the summary table, the errors and the path of the result file."""
     from vicinal.runner.show.table import titled
+    from vicinal.topologies.files.sheet import counted
 
-    table = titled(f"{plain['scenario']}: means, 95 % intervals ({plain['interval']})", console)
+    # A table wraps its title to its own width, so print the title separately.
+    title = f"{plain['scenario']}: means, 95 % intervals ({plain['interval']})"
+    console.print(title, style="table.title", soft_wrap=True, highlight=False, markup=False)
+    table = titled("", console)
     for key in _short(keys):
         table.add_column(key)
     table.add_column("runs", justify="right")
@@ -252,7 +256,8 @@ def show(
         console.print(f"failed: {error}", style="red", highlight=False, markup=False, soft_wrap=True)
     if len(seen) > 5:
         console.print(f"and {len(seen) - 5} other errors, in the column `error`", highlight=False)
-    console.print(f"{plain['runs']} runs: {plain['result']}", soft_wrap=True, highlight=False, markup=False)
+    runs = counted(plain["runs"], "run")
+    console.print(f"{runs}: {plain['result']}", soft_wrap=True, highlight=False, markup=False)
 
 
 def _short(keys: Sequence[str]) -> list[str]:

@@ -11,6 +11,7 @@ import numpy as np
 
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
+from vicinal.runner.show._outcome import counts_decisions
 from vicinal.runner.show.figures import _outcome, convergence, graph, lines
 from vicinal.runner.show.figures._periods import draw_chart, list_charts
 from vicinal.runner.show.figures.canvas import (
@@ -379,8 +380,9 @@ def _headline(run: Run) -> str:
     said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
     if not run.ended:
         return f"{said}no result; recorded until {run.unit} {result.rounds - 1}"
-    said += f"{result.play_rounds} {run.unit}{'' if result.play_rounds == 1 else 's'}"
-    if result.play_rounds != result.rounds:
+    unit = "decision" if counts_decisions(result) else run.unit
+    said += f"{result.play_rounds} {unit}{'' if result.play_rounds == 1 else 's'}"
+    if unit == run.unit and result.play_rounds != result.rounds:
         said += " after setup"
     if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         said += f", final error {power(off)}"
