@@ -15,7 +15,7 @@ from vicinal.mechanisms.convex._validation import Table, check_device
 from vicinal.node.consensus.spanning_tree import LARGEST
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Collection, Mapping
 
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput
@@ -84,9 +84,6 @@ class HorizonAdapter(StandingAdapter):
 
     def list_resources(self, member: str) -> Collection[str]:
         return list(self._public[member]["coefficients"])
-
-    def name_allocation(self, member: str) -> Sequence[str]:
-        return ("first period",)
 
     def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         return {"function": str(values["function"])} if "function" in values else {}

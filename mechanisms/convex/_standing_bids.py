@@ -38,7 +38,7 @@ class ScheduleBid(RepeatedBid):
     def __init__(
         self, mechanism: Mechanism, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: Occasion
     ) -> None:
-        super().__init__(mechanism, rules, private, occasion)
+        super().__init__(mechanism, rules, private, occasion, names=["first period"])
         self._plan, self.terms = plan, Terms(maxima=(float(private["rule"] == "admm"),))
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Self
 from vicinal.node._standing.decision import Decision
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Mapping
 
     from vicinal.node._standing.config import NetworkConfig
 
@@ -115,12 +115,8 @@ class Ledger:
             if state is not None:
                 database.execute("REPLACE INTO meta VALUES('state', ?)", (_encode(state),))
 
-    def export(self, path: Path, numbers: range, labels: Sequence[str] = ()) -> None:
-        """Copy some decisions to a new ledger file, without the member's state.
-
-        Args:
-            labels: the names of the entries of each result's allocation.
-        """
+    def export(self, path: Path, numbers: range) -> None:
+        """Copy some decisions to a new ledger file, without the member's state."""
         with self._translate_errors("copied"):
             path.touch(mode=0o600, exist_ok=False)
             with closing(sqlite3.connect(path)) as copy:
@@ -129,12 +125,6 @@ class Ledger:
                     bounds = numbers.start, numbers.stop
                     copy.execute("DELETE FROM decisions WHERE number < ? OR number >= ?", bounds)
                     copy.execute("DELETE FROM meta WHERE key = 'state'")
-                    copy.execute("REPLACE INTO meta VALUES('labels', ?)", (_encode({"allocation": labels}),))
-
-    def load_labels(self) -> list[str]:
-        """Return the labels that ``export`` stored, if any."""
-        with self._translate_errors("read"):
-            return list(self._load("labels").get("allocation", ()))
 
     def load_state(self) -> dict[str, Any]:
         """Return the state that was last written, which is empty in a new ledger."""

@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from vicinal.node._standing.decision import Decision
 
 PRICE, PAYMENT = "price", "payment"
@@ -14,15 +12,15 @@ PRICE, PAYMENT = "price", "payment"
 _MOST_UNNAMED = 8
 
 
-def extract_outcome(decision: Decision, labels: Sequence[str] = ()) -> dict[str, float]:
+def extract_outcome(decision: Decision) -> dict[str, float]:
     """Return the outcome of a decision without fallback shares, by name. It is empty unless confirmed.
 
-    Args:
-        labels: the names of the entries of the allocation. Further entries are left out.
+    If the result names only the leading entries of its allocation, the others are left out.
     """
     if decision.status != "confirmed":
         return {}
     result, found = decision.result or {}, {}
+    labels = list(map(str, result.get("allocation_names") or ()))
     for key in ("allocation" if "allocation" in result else "value", PRICE):
         value = result.get(key)
         entries = value if isinstance(value, list) else [value]

@@ -51,7 +51,6 @@ class History:
         self.shortfalls: dict[str, float] = {}
         self.missing: list[str] = []
         with open_ledgers([study.folder / member for member in study.members]) as ledgers:
-            self._labels = {ledger.member: ledger.load_labels() for ledger in ledgers}
             self.statement = Statement(ledgers)
             for number, entries in itertools.groupby(self.statement.read(), lambda entry: entry[1].number):
                 self._add(number - study.numbers.start, dict(entries))
@@ -64,7 +63,7 @@ class History:
             if decision.status != "confirmed":
                 self.reasons[k][str(decision.reason)] += 1
             elif not self._pooled:
-                for name, value in extract_outcome(decision, self._labels[member]).items():
+                for name, value in extract_outcome(decision).items():
                     self.outcomes[name][k, self._columns[member]] = value
             if self._pooled and (shortfall := (decision.result or {}).get("shortfall")) is not None:
                 self.shortfalls[member] = max(self.shortfalls.get(member, 0.0), shortfall)

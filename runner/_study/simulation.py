@@ -119,7 +119,7 @@ def simulate(
         for member, site in world.sites.items():
             try:
                 (folder / member).mkdir()
-                site.ledger.export(folder / member / LEDGER, numbers, network.adapter.name_allocation(member))
+                site.ledger.export(folder / member / LEDGER, numbers)
             except (OSError, LedgerError) as error:
                 raise UserError(f"{folder}: the study cannot be stored: {error}") from None
         return Study(network, table, numbers, limits, meter.read(), complete, world.peak, folder)

@@ -77,7 +77,7 @@ def test_shared_links_are_listed_for_the_members_that_use_them(study):
     assert (a + b, b + c, 1 / (1 + b)) == pytest.approx((4, 9, 1 / (1 + a) + 1 / (1 + c)), abs=1e-3)
 
 
-def test_a_vote_is_reported_and_drawn_by_the_names_of_its_alternatives(study, tmp_path):
+def test_a_vote_is_reported_and_drawn_by_the_names_of_its_alternatives(study, tmp_path, capsys):
     network = {
         "environment": {"kind": "alternatives", "alternatives": ["tea", "$\\coffee$"]},
         "mechanism": {"name": "apex-voting", "rounds": 5},
@@ -90,6 +90,8 @@ def test_a_vote_is_reported_and_drawn_by_the_names_of_its_alternatives(study, tm
     assert outcome["$\\coffee$"] > 0.9 > 0.1 > outcome["tea"]
     assert "mean tea  mean $\\coffee$" in format_summary(summary, everybody=False)
     assert (tmp_path / "out" / "study.png").exists()
+    assert main(["ledger", str(tmp_path / "out" / "a")]) == 0
+    assert f"tea {outcome['tea']:.7g}, $\\coffee$ " in capsys.readouterr().out
 
 
 def test_a_car_that_cannot_get_its_energy_fails_the_study(study):

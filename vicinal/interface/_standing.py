@@ -113,7 +113,7 @@ class StandingAdapter:
         return self.list_capacities()
 
     def name_allocation(self, member: str) -> Sequence[str]:
-        """Return the names of the leading entries of a member's allocation, or nothing if they have none."""
+        """Return the names of the entries of a member's allocation, or nothing if they have none."""
         return getattr(self.spec.environment, "names", None) or ()
 
     def check_fallback(self, member: str, share: Vector) -> None:
@@ -156,7 +156,8 @@ class StandingAdapter:
         """Return a member's part in one decision, given a result of ``read_input``."""
         predictable = drawn_secret(self.spec.seed, member)
         secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
-        return RepeatedBid(self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule)
+        names = self.name_allocation(member)
+        return RepeatedBid(self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule, names)
 
     # Helpers for subclasses.
 

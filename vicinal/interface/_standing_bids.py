@@ -16,7 +16,7 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain import plain
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Mapping
+    from collections.abc import Generator, Iterable, Mapping, Sequence
 
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node._standing.pool import Occasion, RollCall
@@ -55,6 +55,7 @@ class RepeatedBid(Bid):
     Args:
         secrets: the keys of the private input that receive a fresh secret.
         lottery_rule: the key of the rules that receives the sum of one random number from each member.
+        names: the names of the allocation's entries, which are added to the result as ``allocation_names``.
     """
 
     def __init__(
@@ -65,6 +66,7 @@ class RepeatedBid(Bid):
         occasion: Occasion,
         secrets: Iterable[str] = (),
         lottery_rule: str | None = None,
+        names: Sequence[str] = (),
     ) -> None:
         def derive(purpose: str) -> str:
             return hashlib.sha256(f"{purpose}/{occasion.number}/".encode() + occasion.secret).hexdigest()
@@ -75,6 +77,7 @@ class RepeatedBid(Bid):
             occasion.number,
             lottery_rule,
         )
+        self._names = {"allocation_names": list(names)} if names else {}
         if lottery_rule is not None:
             self.terms = Terms((float(int(derive("lottery")[:10], 16)),))
 
@@ -89,6 +92,7 @@ class RepeatedBid(Bid):
             raise AgentError(f"the mechanism's result is not JSON data: {error}") from error
         if not isinstance(result, dict):
             result = {"value": result}
+        result = self._names | result
         column = None if self._outcome is None else self._outcome.payment
         payment = None if column is None else result.get(column.name)
         failed = not result.get("satisfied", True)

@@ -11,6 +11,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._standing.messages import FORMAT, VECTORS, decision_data
+from vicinal.runner._standing.outcomes import PAYMENT, extract_outcome
 from vicinal.runner._standing.statement import Statement, open_ledgers
 from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say
 from vicinal.runner.show._csv import _escape_formula
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
     from vicinal.node._standing.decision import Decision
 
-_TABLE_ROWS = 20
+_TABLE_ROWS, _NOTE_LENGTH = 20, 80
 
 
 def print_ledgers(arguments: argparse.Namespace) -> int:
@@ -116,7 +117,7 @@ def _summarise(statement: Statement) -> list[str]:
 
 
 def _table_row(member: str, decision: Decision) -> tuple[str, str, str, str, str, str, str, str]:
-    result = decision.result and not decision.limit and json.dumps(decision.result)[:80]
+    result = "" if decision.limit else _describe_result(decision)
     notes = decision.tag, decision.reason, decision.late and "confirmed late", result
     return (
         f"{_local_time(decision):%Y-%m-%d %H:%M:%S}",
@@ -128,6 +129,13 @@ def _table_row(member: str, decision: Decision) -> tuple[str, str, str, str, str
         "" if decision.payment is None or decision.status == "fallback" else _numbers([decision.payment]),
         _printable("; ".join(str(note) for note in notes if note)),
     )
+
+
+def _describe_result(decision: Decision) -> str:
+    """Return the beginning of the outcome of a decision without fallback shares."""
+    outcome = [f"{name} {value:.7g}" for name, value in extract_outcome(decision).items() if name != PAYMENT]
+    text = ", ".join(outcome) or (json.dumps(decision.result) if decision.result else "")
+    return text if len(text) <= _NOTE_LENGTH else f"{text[:_NOTE_LENGTH]}..."
 
 
 def _numbers(values: Sequence[float] | None) -> str:

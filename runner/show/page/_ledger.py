@@ -17,7 +17,6 @@ from vicinal.runner._standing.statement import Totals, find_ledgers
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from vicinal.node._standing.decision import Decision
@@ -90,16 +89,16 @@ class LedgerView:
                 version = take_fingerprint(found, intervals)
                 if version == known:
                     return None
-                labels, last = ledger.load_labels(), found["last"]
+                last = found["last"]
                 decisions = [
-                    _describe_decision(each, labels) for each in ledger.decisions(last - intervals + 1, last)
+                    _describe_decision(each) for each in ledger.decisions(last - intervals + 1, last)
                 ]
         except LedgerError as error:
             raise UserError(str(error)) from None
         return {**found, "version": version, "decisions": decisions}
 
     def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
-        latest, labels = ledger.latest(KEPT), ledger.load_labels()
+        latest = ledger.latest(KEPT)
         # A study's ledger holds decisions but no state of an agent.
         simulated = bool(latest) and not ledger.load_state()
         if not simulated:  # a clock that once jumped ahead has left entries for future intervals
@@ -119,14 +118,14 @@ class LedgerView:
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
             "last": newest if until is None else min(until, newest),
-            "latest": [_describe_decision(each, labels) for each in latest],
+            "latest": [_describe_decision(each) for each in latest],
         }
 
 
-def _describe_decision(decision: Decision, labels: Sequence[str]) -> dict[str, Any]:
+def _describe_decision(decision: Decision) -> dict[str, Any]:
     return {
         **{name: getattr(decision, name) for name in _FIELDS},
         "tag": decision.tag,
         "late": decision.late,
-        "outcome": {} if decision.limit else extract_outcome(decision, labels),
+        "outcome": {} if decision.limit else extract_outcome(decision),
     }
