@@ -127,6 +127,7 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
     if key == "capacities" and any(_marks(name) and name != "0" for name in header):
         raise invalid(key, f"{table.file}: begins with {listed(header)}", "a header such as good,capacity")
     if table.agent is None:
+        _check_layout(table.file, header, records, names, key)
         column = _find_agents(header, records, names, key, notes)
     else:
         column = find_column(table.agent, header, f"{key}.agent")
@@ -142,6 +143,22 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
         ]
     parse_cells([(row.place, row.said) for row in rows], table, separator, key, notes)
     return rows
+
+
+def _check_layout(file: str, header: Sequence[str], records: Records, names: set[str], key: str) -> None:
+    """Raise ``Invalid`` if a table lacks its header, or has the agents in columns instead of rows."""
+    first, *others = map(fold, header)
+    cells = {fold(cell) for _, row in records for cell in row.values()}
+    below = {fold(row.get(header[0], "")) for _, row in records}
+    if first in names - below and below <= names and all(map(_marks, others)):
+        raise invalid(
+            key, f"{file}: begins with the row of {shown(header[0])}", "a header such as agent,value"
+        )
+    words = {cell for cell in cells if not _marks(cell)}
+    if len(others) > 1 and set(others) == names & set(others) and below <= words and not words & names:
+        raise invalid(
+            key, f"{file}: has a column for each agent", "a row for each agent; transpose the table"
+        )
 
 
 def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:

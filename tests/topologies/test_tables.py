@@ -233,3 +233,31 @@ def test_lines_out_of_service_are_left_out(kind, tmp_path):
     for state, message in (("maybe", "write true or false"), (False, "false in every row")):
         with pytest.raises(ScenarioError, match=message):
             load(frame.assign(in_service=state), mechanism=MINIMUM)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "| agent | value |\n|---|--:|\n| Köln | 1.5 |\n| New York | 2 |\n| Bonn | 3 |\n",
+        '"value" "note"\n"Köln" 1.5 "x"\n"New York" 2 "y"\n"Bonn" 3 "z"\n',
+        '"Town"\t"value"\n"1"\t"Köln"\t1.5\n"2"\t"New York"\t2\n"3"\t"Bonn"\t3\n',
+        "agent;Datum;value\nKöln;01.03.2026;1,5\nNew York;2.3.26;2\nBonn;03.03.2026;3\nSumme;;6,5\n",
+        "agent,Meter number,value\nKöln,1001,1.5\nNew York,1002,2\nBonn,1003,3\n",
+    ],
+)
+def test_markdown_row_names_dates_and_serial_numbers(text, tmp_path):
+    (tmp_path / "t.csv").write_text(text, "utf-8")
+    assert values(tmp_path / "t.csv") == {"Koln": [1.5], "New_York": [2], "Bonn": [3]}
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("Köln,1\nNew York,2\nBonn,3\n", 'begins with the row of "Köln"; expected a header'),
+        ("agent,Köln,New York,Bonn\np,1,2,3\nq,4,5,6\n", "transpose"),
+    ],
+)
+def test_a_missing_header_and_a_transposed_table_are_named(text, message, tmp_path):
+    (tmp_path / "t.csv").write_text(text, "utf-8")
+    with pytest.raises(ScenarioError, match=message):
+        values(tmp_path / "t.csv")

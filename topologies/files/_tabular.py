@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 MOST_BYTES = 32 * 1024 * 1024
 MOST_CELLS = 4_000_000  # This is the maximum number of cells in a worksheet.
 REMARK = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
-SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
+SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average|summe|gesamt|somme|suma|totale|totaal):?", re.I)
 IDENTIFIER = re.compile(
     r"(.+[ _-]|voter|user|student|response)?id|(.+[ _-])?(nr\.?|no\.|number)|#|index|unnamed: 0", re.I
 )
@@ -38,6 +38,7 @@ WITH_UNIT = re.compile(rf"(?!(?:{DATE.pattern})\Z)\W*\d[\d.,]*(\D*|/\d+)")
 # A table's header may have two rows, as in "From,To" above "Bus,Bus". This pattern matches the second-row
 # labels of columns that hold names.
 SUBHEADING = re.compile(r"-?|[(\[]\D*[)\]]|units?|name|id|no\.?|number|good|link|resource|bus|node", re.I)
+_RULE = re.compile(r"[-:|]*--[-:|]*")
 # These invisible characters are removed from input. They come from fixed-width exports and web pages, and
 # would make equal names differ.
 _INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
@@ -147,6 +148,8 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
     # Quote a first column name that starts with "#", so that the header is not taken for a comment.
     text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
     rows, separator = rows_of(text, blanks=False)
+    if separator == "|":  # Drop the rule below the header of a Markdown table.
+        rows = [row for k, row in enumerate(rows) if k != 1 or not _RULE.fullmatch("|".join(row[1]))]
     wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
     if not wide:
         return [], [], separator
@@ -163,6 +166,13 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
         start -= 1
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     header = rows[start][1]
+    if (
+        separator in " \t"
+        and text.startswith('"')
+        and fold(anchor) not in map(fold, header[:1])
+        and {len(cells) for _, cells in rows[start + 1 :]} == {len(header) + 1}
+    ):
+        header = ["", *header]  # R's write.table has no heading above the row names
     body: Rows = []
     for line, cells in rows[start + 1 :]:
         if any(cells[len(header) :]):
