@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 MIB = 1 << 20
 SHORT, ONE_STEP, UNRECORDED = {"stopping.max_rounds": 3}, {"stopping.max_rounds": 1}, {"record.every": 0}
+COMPLETE = {"topology.generator": "complete"}
 
 
 class Case(NamedTuple):
@@ -45,11 +46,12 @@ class Case(NamedTuple):
     agents: int
     width: int
     mode: str
-    overrides: dict[str, int]
+    overrides: dict[str, Any]
 
     def __str__(self) -> str:
         recorded = ", unrecorded" if "record.every" in self.overrides else ""
-        return f"{self.problem}, {self.agents:,} x {self.width or 1:,}, {self.mode}{recorded}"
+        dense = ", complete graph" if "topology.generator" in self.overrides else ""
+        return f"{self.problem}, {self.agents:,} x {self.width or 1:,}, {self.mode}{dense}{recorded}"
 
     def load(self) -> LoadedScenario:
         """Load the case's scenario."""
@@ -74,11 +76,15 @@ CASES = [
     Case("private-goods", 600, 1, "lockstep", SHORT | UNRECORDED),
     Case("private-goods", 150, 96, "lockstep", SHORT | UNRECORDED),
     Case("public-goods", 100, 96, "virtual", SHORT | UNRECORDED),
+    Case("private-goods", 60, 96, "virtual", SHORT | UNRECORDED | COMPLETE),
+    Case("private-goods", 20, 96, "processes", SHORT | COMPLETE),
     Case("private-goods", 40, 96, "processes", SHORT),
     Case("private-goods", 100, 96, "hosts", SHORT),
     Case("price-search", 200, 96, "lockstep", SHORT | UNRECORDED),
     Case("consensus", 7000, 1, "lockstep", SHORT | UNRECORDED),
     Case("consensus", 100, 5000, "lockstep", SHORT | UNRECORDED),
+    Case("consensus", 400, 1, "lockstep", SHORT | UNRECORDED | COMPLETE),
+    Case("consensus", 80, 1, "virtual", SHORT | UNRECORDED | COMPLETE),
     Case("consensus", 30, 5000, "virtual", SHORT),
     Case("consensus", 100, 1, "processes", SHORT),
     Case("consensus", 3, 200_000, "lockstep", SHORT | UNRECORDED),
@@ -89,6 +95,7 @@ CASES = [
     Case("apex-voting", 300, 500, "lockstep", UNRECORDED),
     Case("apex-voting-3000-rounds", 200, 4, "lockstep", UNRECORDED),
     Case("apex-voting-3000-rounds", 3, 250, "virtual", {}),
+    Case("apex-voting-3000-rounds", 3, 250, "processes", UNRECORDED),
     Case("apex-allocation", 120, 120, "lockstep", UNRECORDED),
     Case("apex-allocation", 5, 500, "virtual", UNRECORDED),
     Case("apex-matching", 60, 60, "lockstep", UNRECORDED),

@@ -38,13 +38,13 @@ OUT_OF_MEMORY = "out of memory; use a smaller problem or record.every = 0, or se
 _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
 # Bytes on a virtual or real network: each agent's driver, and each neighbour's state. An edge also holds
 # encoded messages.
-_DRIVER, _NEIGHBOUR = 20_000, 4000
+_DRIVER, _NEIGHBOUR = 12_000, 7000
 # Bytes of an agent's MQTT connection, in its process and in the broker together.
 _CONNECTION = 100_000
 # A forked agent process shares most of its pages with the others. This much is its own.
 _FORKED = 6 * MIB
-# The broker, the fork server and the recorder.
-_SERVICES = 150 * MIB
+# The broker together with the fork server, and the recorder.
+_SERVICES, _RECORDER = 70 * MIB, 80 * MIB
 # Recording takes this much per value that is recorded in a round, up to the size of the writer's buffers.
 _RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
 # Bytes per row of a record that is read whole.
@@ -125,7 +125,7 @@ def host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int
     """Estimate the bytes of agents that share a process on a network and receive on ``edges`` edges."""
     inputs = _RUNNER_NUMBER * size.numbers // max(1, size.agents)
     each = footprint.agent + _DRIVER + inputs
-    return footprint.process + agents * each + edges * (_NEIGHBOUR + footprint.first_message)
+    return footprint.process + agents * each + edges * (_NEIGHBOUR + 3 * footprint.first_message // 2)
 
 
 def estimate(
@@ -163,6 +163,7 @@ def estimate(
     if recorded:
         values = max(1, columns) * min(spec.record.agents, size.agents)
         expected += min(_RECORD_BUFFERS, _RECORDED_VALUE * values)
+        expected += _RECORDER if mode in ("processes", "workers") else 0
     least, least_per_process = (_sizes.lower_estimate(value) for value in (total, largest))
     return Estimate(expected, least, least_per_process, message, columns, advice)
 

@@ -35,8 +35,8 @@ def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
     return Footprint(
         agent=5000 + 100 * alternatives + 250 * rounds + 8 * totals,
         lockstep_agent=2000 + 100 * alternatives + 80 * rounds,
-        process=80 * totals,
-        judge=20 * rounds * size.agents,
+        process=30 * totals,
+        judge=60 * totals + 20 * rounds * size.agents,
         message=alternatives,
         advice="lower mechanism.rounds, or use fewer alternatives or voters",
     )
@@ -49,6 +49,7 @@ def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
     scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)
     return Footprint(
         agent=9 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),
+        judge=200 * width**2,
         message=sum(5 if score >= 1 << 16 else 1 for row in scores for score in row),
         advice="use fewer agents or items; environment.capacities lets one item stand for several equal ones",
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from vicinal.interface.footprint import Footprint
@@ -12,6 +13,8 @@ from vicinal.topologies.values import Uniform
 if TYPE_CHECKING:
     from vicinal.interface.footprint import ProblemSize
     from vicinal.topologies.model import Scenario
+
+_DOUBLE = 9  # bytes in MessagePack
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
@@ -22,15 +25,25 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a consensus primitive."""
-    width = size.numbers // max(1, size.agents)
+    """Estimate a consensus primitive. Averages split long vectors into blocks; the others send them whole."""
+    primitive = spec.mechanism.primitive
+    width = nonzero = size.numbers // max(1, size.agents)
     if size.private:
-        width = len(next(iter(size.private.values()))["value"])
-    if spec.mechanism.primitive == "set":
+        vectors = [own["value"] for own in islice(size.private.values(), 2)]
+        width, nonzero = len(vectors[0]), min(sum(map(bool, vector)) for vector in vectors)
+    elif nonzero and not any(spec.environment.values.uniform):
+        nonzero = 0
+    if primitive == "set":
         return Footprint(
             agent=size.agents * (600 + 60 * width),
-            lockstep_agent=size.agents * 400 + 200 * width,
-            message=9 * width * (size.degree if size.degree < size.agents - 1 else 1),
-            advice='the primitives "tree" and "ratio" compute a mean without collecting all values',
+            lockstep_agent=size.agents * 550 + 200 * width,
+            message=_DOUBLE * width * (size.degree if size.degree < size.agents - 1 else 1),
+            first_message=_DOUBLE * width,
+            advice='the primitive "ratio" computes a mean without collecting all values',
         )
-    return Footprint(agent=4000 + 250 * width, advice="use fewer agents or shorter vectors")
+    return Footprint(
+        agent=4000 + 250 * width,
+        message=_DOUBLE * nonzero if primitive == "tree" else 0,  # exact sums omit zeros
+        first_message=_DOUBLE * width if primitive in ("minimum", "maximum") else 0,
+        advice="use fewer agents or shorter vectors",
+    )

@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal.interface import plugins
 from vicinal.interface.footprint import Footprint
-from vicinal.mechanisms.goods import _settings
 
 if TYPE_CHECKING:
     from vicinal.interface.footprint import ProblemSize
     from vicinal.topologies.model import Scenario
+
+# With fewer goods than this, the messages of the price search are far below the size limit.
+_MANY_GOODS = 64
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
@@ -19,44 +22,42 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
     return size if listed else replace(size, numbers=2 * size.agents * spec.environment.goods)
 
 
-def may_search(spec: Scenario, size: ProblemSize) -> bool:
-    """Return whether the agents use the price search, or might use it if their utilities are unknown."""
-    if not _settings.may_search(spec):
-        return False
-    if not size.private:
-        return True
-    from vicinal.interface import plugins
-    from vicinal.mechanisms.goods._scales import search_reason
-
-    rules = plugins.family(spec.mechanism.name).rules(spec)
-    return search_reason(rules, size.private.values()) is not None
-
-
 def estimate_tables(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the mechanisms in which each agent has a route to every agent and relays all demands."""
     agents, goods = size.agents, spec.environment.goods
+    table, reply = 8 * (agents + 1) * goods, _estimate_reply(spec, size)
     advice = 'mechanism.name = "summary" sends and stores only sums of demands'
-    if agents <= 3:
+    if agents <= 7 or reply > table:  # the summary mechanism would send as much
         advice = "split the goods among several runs"
-    if may_search(spec, size):
-        return Footprint(
-            agent=80 * agents + 800 * goods, message=8 * goods, columns=2 * goods + 2, advice=advice
-        )
-    table = 8 * (agents + 1) * goods
     return Footprint(
-        agent=160 * agents + 11 * table, first_message=table, columns=2 * goods + 2, advice=advice
+        agent=160 * agents + 10 * table,
+        first_message=max(table, reply),
+        columns=2 * goods + 2,
+        advice=advice,
     )
 
 
 def estimate_summary(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the summary mechanism, whose messages have a row for each neighbour in the spanning tree."""
-    goods = spec.environment.goods
-    is_tree = size.edges == 2 * (size.agents - 1)
-    rows = 1 if _settings.may_search(spec) else 1 + (size.degree if is_tree else 1)
+    goods, reply = spec.environment.goods, _estimate_reply(spec, size)
+    rows = 1 + (size.degree if size.edges == 2 * (size.agents - 1) else 1)
     return Footprint(
-        agent=8000 + 2000 * goods,
+        agent=8000 + 2500 * goods,
         lockstep_agent=2000 + 780 * goods,
-        message=8 * rows * goods,
+        message=max(reply, 8 * rows * goods),
         columns=2 * goods + 2,
         advice="split the goods among several runs, or use fewer agents or neighbours per agent",
+    )
+
+
+def _estimate_reply(spec: Scenario, size: ProblemSize) -> int:
+    """Return the bytes of a reply to candidate prices if the agents are known to search, and otherwise 0."""
+    if not size.private or spec.environment.goods < _MANY_GOODS:
+        return 0
+    from vicinal.mechanisms.goods._scales import search_reason
+    from vicinal.mechanisms.goods._search.bracket import CANDIDATES, ROWS
+
+    rules = plugins.family(spec.mechanism.name).rules(spec)
+    return (
+        8 * CANDIDATES * ROWS * spec.environment.goods if search_reason(rules, size.private.values()) else 0
     )

@@ -2,7 +2,6 @@
 
 import resource
 
-import networkx as nx
 import pytest
 
 import vicinal
@@ -73,18 +72,12 @@ def test_bayesian_taxes_for_many_types_are_refused():
         vicinal.run(**wide.build_types("fair-bayesian", 100, 10), lockstep=True)
 
 
-def test_preferences_that_do_not_fit_one_message_are_refused():
-    with pytest.raises(ScenarioError, match="messages of at least"):
-        vicinal.run(**wide.build_items(250, 1000), virtual=True)
-
-
-def test_the_price_search_is_not_refused_for_tables_that_it_does_not_send():
-    problem = {"capacities": [1.0] * 1000, "overrides": {"utilities.theta": -1.0}}
-    tables = from_python.load(nx.path_graph(140), **problem)
-    with pytest.raises(UserError, match="at least 1,128,000 bytes"):
-        _limits.require(tables, _limits.Execution("virtual"))
-    search = from_python.load(nx.path_graph(140), environment={"floor": 0.0}, **problem)
-    _limits.require(search, _limits.Execution("virtual"))
+def test_lockstep_is_not_refused_for_messages_that_it_does_not_encode(monkeypatch):
+    monkeypatch.setenv("VICINAL_MEMORY", "unlimited")
+    loaded = from_python.load(wide.build_items(250, 1000)["source"])
+    _limits.require(loaded, _limits.Execution("lockstep"))
+    with pytest.raises(UserError, match="messages of at least"):
+        _limits.require(loaded, _limits.Execution("virtual"))
 
 
 def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
