@@ -60,7 +60,7 @@ x-agent: &agent
     resources:
       limits:
         cpus: '1.0'
-        memory: 1128M
+        memory: 1176M
         pids: 32
   entrypoint:
     - sh
