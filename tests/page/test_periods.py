@@ -22,3 +22,29 @@ def test_the_page_shows_convergence_and_a_menu_of_all_limits(tmp_path, eyes):
         "Price of <b>6",
     ]
     assert eyes.complaints == []
+
+
+def show(eyes, folder, *source, **options):
+    vicinal.run(*source, lockstep=True, plot=False, out=folder / "run", **options)
+    assert main(["page", str(folder / "run"), "--save", str(folder / "run.html")]) == 0
+    eyes.open((folder / "run.html").as_uri())
+
+
+@pytest.mark.browser
+def test_agents_that_prove_infeasibility_have_converged(tmp_path, eyes):
+    show(eyes, tmp_path, "convex-street-3", overrides={"environment.limits.transformer.upper": 5})
+    text = eyes.page.inner_text("body")
+    assert "infeasible" in text
+    assert "done 3" in text
+    assert "stopped, not converged" not in text
+
+
+@pytest.mark.browser
+def test_a_relative_tolerance_is_shown_in_the_unit_of_the_values(tmp_path, eyes):
+    show(
+        eyes,
+        tmp_path,
+        "gossip-pairwise-6",
+        overrides={"environment.values": {f"a0{k}": 1e9 * k for k in range(6)}},
+    )
+    assert "tolerance 5e+3" in eyes.page.inner_text("#above-keys")

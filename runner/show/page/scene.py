@@ -108,6 +108,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     target = wanted.target if wanted is not None else "the outcome"
     rules, spec = loaded.contract(), loaded.spec
     legend = loaded.environment.legend(loaded.game())
+    stopping = rules.get("stopping", {})
     facts = {
         "run": str(meta["run"]),
         "scenario": str(spec.name),
@@ -120,7 +121,8 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "mechanism": " ".join(filter(None, (rules["mechanism"], rules.get("primitive")))),
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
-        "tolerance": rules.get("stopping", {}).get("tolerance"),
+        # A tolerance that is relative to the inputs is known in their unit only from the result.
+        "tolerance": None if stopping.get("relative") else stopping.get("tolerance"),
         # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic
         # axis cannot show.
         "linear": wanted is not None and wanted.unit in ("agents", "probability"),

@@ -30,9 +30,9 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     """Return the data for the page's result card.
 
     Returns:
-        A dict with ``kept`` (whether the run passed), ``text`` (the failed checks), ``summary`` (lines
-            describing the outcome), ``table`` (an ``OutcomeText``) and ``groups``
-            (the terminal's result table).
+        A dict with ``kept`` (whether the run passed), ``converged`` (whether it passed or proved the problem
+            infeasible), ``text`` (the failed checks), ``summary`` (lines describing the outcome), ``table``
+            (an ``OutcomeText``) and ``groups`` (the terminal's result table).
     """
     table = format_outcome(result, _MOST_ROWS, private=False)
     legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
@@ -40,6 +40,7 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     lines = summary(result.quantities, legend, get_table(result).labels)
     return {
         "kept": result.passed,
+        "converged": result.passed or isinstance(result.numbers.get("infeasible"), str),
         "text": result.verdict,
         "summary": table.common if discrete else [*_efficiency(result), *lines, *_welfare_gap(result)],
         "names": {each: list(names) for each, names in legend.names.items()},

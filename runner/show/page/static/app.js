@@ -213,6 +213,10 @@ class Page {
     const described = Object.keys(sketch.series).join();
     if (described !== this.described) this.drawn = undefined; // labels changed: rebuild tabs and columns
     this.described = described;
+    if (!run.tolerance && sketch.outcome?.tolerance) {
+      run.tolerance = sketch.outcome.tolerance;
+      this.drawn = undefined;
+    }
     const state = stateOf(sketch);
     $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from files");
     $("badge").className = `badge ${state}`;

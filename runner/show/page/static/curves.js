@@ -7,6 +7,13 @@ const LINES = 64; // with more agents, draw quantile bands instead of individual
 const QUANTILES = [0, 0.1, 0.25, 0.5, 0.75, 0.9, 1];
 
 const AXIS = new Intl.NumberFormat("en", { maximumSignificantDigits: 4 });
+const SCIENTIFIC = new Intl.NumberFormat("en", { maximumSignificantDigits: 4, notation: "scientific" });
+
+// Format a tick of a linear axis so that it fits beside the axis label.
+function tick(value) {
+  const plain = AXIS.format(value);
+  return plain.length <= 8 ? plain : SCIENTIFIC.format(value).toLowerCase();
+}
 
 export const axes = (log, label, unit) => [
   {
@@ -27,7 +34,7 @@ export const axes = (log, label, unit) => [
     ticks: { show: false },
     size: 56,
     font: "11px system-ui",
-    values: (_, splits) => splits.map((value) => (value === null ? "" : log ? power(value) : AXIS.format(value))),
+    values: (_, splits) => splits.map((value) => (value === null ? "" : log ? power(value) : tick(value))),
   },
 ];
 

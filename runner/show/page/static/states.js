@@ -46,8 +46,8 @@ export function statesAt(data, sketch, frame, following, unrecorded) {
   const left = leftBy(sketch.events, now, data.began);
   const over = !sketch.live && sketch.outcome !== null && sketch.outcome.failed === undefined;
   const ended = over && frame === data.last;
-  // If the mechanism has no convergence threshold, a passed run implies that all agents converged.
-  const playing = (limited) => (!ended ? "playing" : limited || !sketch.verdict?.kept ? "stopped" : "done");
+  // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
+  const playing = (limited) => (!ended ? "playing" : limited || !sketch.verdict?.converged ? "stopped" : "done");
   const states = new Array(data.agents);
   for (let i = 0; i < data.agents; i++) {
     const heard = sketch.states[i];
