@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import errno
+import gc
 import math
 import os
 import re
@@ -49,6 +51,26 @@ def find_limits() -> list[MemoryLimit]:
     machine = _read_table(PROC / "meminfo")
     swap = machine.get("SwapFree", 0)
     return [*_find_process_limits(), *_find_group_limits(swap), *_find_machine_limit(machine)]
+
+
+def is_out_of_memory(error: BaseException | None) -> bool:
+    """Return whether an exception, or one that led to it, means that memory or address space ran out."""
+    while error is not None:
+        if (
+            isinstance(error, MemoryError)
+            or (isinstance(error, OSError) and error.errno == errno.ENOMEM)
+            or (isinstance(error, ImportError) and "failed to map segment" in str(error))
+        ):
+            return True
+        error = error.__context__ or error.__cause__
+    return False
+
+
+def release_frames(error: BaseException | None) -> None:
+    """Free the data that the tracebacks of an exception and of its predecessors keep alive."""
+    while error is not None:
+        error.__traceback__, error = None, error.__context__ or error.__cause__
+    gc.collect()
 
 
 def parse_size(text: str) -> int | None:

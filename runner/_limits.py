@@ -32,7 +32,7 @@ MIB = 1 << 20
 # (lockstep). The simulated network is ten times slower: at about 300 microseconds per agent, one round would
 # take more than a second.
 LOCKSTEP_FROM = 4096
-OUT_OF_MEMORY = "out of memory; use a smaller problem or record.every = 0, or see docs/limits.md"
+ADVICE = "use a smaller problem or more memory (see docs/limits.md)"
 
 # Bytes in the runner: each agent's configuration, report and result, and copies of the inputs' numbers.
 _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
@@ -172,10 +172,14 @@ def screen(
     asked: Execution,
     spec: Scenario,
     size: ProblemSize,
+    unbuilt: int = 0,
     warn: Callable[[str], None] | None = None,
     mechanism: Mechanism | None = None,
 ) -> None:
-    """Raise ``TooLarge`` if a run cannot fit. Call ``warn`` if it may fit but probably does not."""
+    """Raise ``TooLarge`` if a run cannot fit. Call ``warn`` if it may fit but probably does not.
+
+    ``unbuilt`` is the estimated memory of the parts of the scenario that are not yet loaded.
+    """
     found = estimate(spec, size, select_execution(spec, size, asked), mechanism)
     subject = f"{spec.mechanism.name} with {size.agents:,} agents"
     if found.message > SIZE_LIMIT:
@@ -192,17 +196,17 @@ def screen(
             raise _sizes.TooLarge(text)
         if warn is not None:  # a separate recorder drops the rounds, and the run continues
             warn(f"the record will be incomplete: {text}")
-    doubt = None
+    doubt, loading = None, _sizes.loading_memory(size)
     for limit in _sizes.read_limits():
         least = found.least_per_process if limit.per_process else found.least
-        expected = found.expected * least // max(1, found.least)
+        running = (found.expected - loading) * least // max(1, found.least)
         text = (
-            f"{subject} needs about {format_size(expected)} of memory, but "
+            f"{subject} needs about {format_size(unbuilt + running)} of memory, but "
             f"{format_size(limit.available)} is available ({limit.source}); {found.advice}"
         )
-        if least > limit.available:
+        if least + _sizes.lower_estimate(unbuilt) > limit.available:
             raise _sizes.TooLarge(f"{text}; to try anyway, set {OVERRIDE}=unlimited")
-        if doubt is None and expected - _sizes.loading_memory(size) > limit.available:
+        if doubt is None and running > limit.available:
             doubt = f"the run may run out of memory: {text}"
     if doubt is not None and warn is not None:
         warn(doubt)
@@ -217,7 +221,7 @@ def require(loaded: LoadedScenario, execution: Execution, warn: Callable[[str], 
     """Raise ``UserError`` if a loaded scenario exceeds the limit on memory, messages or the record."""
     size = _sizes.measure_size(loaded.graph, loaded.private)
     try:
-        screen(execution, loaded.spec, size, warn, loaded.family)
+        screen(execution, loaded.spec, size, 0, warn, loaded.family)
     except _sizes.TooLarge as error:
         raise UserError(f"{loaded.path}: {error}") from None
     except ScenarioError as error:

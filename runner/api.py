@@ -11,6 +11,7 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._memory import is_out_of_memory, release_frames
 from vicinal.broker.transport import parse_url
 from vicinal.interface.nearest import did_you_mean
 from vicinal.node.protocol._user_code import locate
@@ -189,9 +190,12 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     _limits.require(loaded, execution, chosen.warn)
     try:
         return await _run_checked(loaded, broker, chosen, lockstep=lockstep)
-    except MemoryError:
-        pass  # leave the handler first, which releases the failed run's data
-    raise RunFailed(f"{loaded.path}: {_limits.OUT_OF_MEMORY}")
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        release_frames(error)  # the caller needs memory to clean up
+        where = f" ({str(error).strip(': ')})" if isinstance(error, RunFailed) else ""
+        raise RunFailed(f"{loaded.path}: out of memory{where}; {_limits.ADVICE}") from error
 
 
 async def _run_checked(

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-    Screen = Callable[[Scenario, ProblemSize], None]
+    Screen = Callable[[Scenario, ProblemSize, int], None]
 
 # The bytes that loading takes for each agent, directed edge and number; see benchmarks/memory.py.
 _AGENT, _EDGE, _NUMBER = 800, 300, 45
@@ -34,7 +34,10 @@ class TooLarge(Exception):
 
 @contextlib.contextmanager
 def screening(screen: Screen) -> Iterator[None]:
-    """Call ``screen`` before any scenario is built in the ``with`` block. It may raise ``TooLarge``."""
+    """Call ``screen`` before any scenario is built in the ``with`` block. It may raise ``TooLarge``.
+
+    Its arguments are the scenario, its size, and the estimated bytes of the parts that remain to be built.
+    """
     token = _screen.set(screen)
     try:
         yield
@@ -55,9 +58,9 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     environment = plugins.environment(spec.environment.kind)
     if is_bundled(type(environment)):  # a user's subclass may build other inputs
         size = environment._count(spec, size)
-    if (screen := _screen.get()) is not None:
-        screen(spec, size)
     needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
+    if (screen := _screen.get()) is not None:
+        screen(spec, size, needed)
     for limit in read_limits():
         if lower_estimate(needed) > limit.available:
             raise TooLarge(
@@ -71,7 +74,7 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
 def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
     """Raise ``TooLarge`` if a scenario that has been built fails the current ``screening``."""
     if (screen := _screen.get()) is not None:
-        screen(spec, measure_size(graph, private))
+        screen(spec, measure_size(graph, private), 0)
 
 
 def is_bundled(definition: object) -> bool:

@@ -11,6 +11,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._memory import is_out_of_memory, release_frames
 from vicinal.runner import given
 from vicinal.runner._platform import require_posix
 from vicinal.runner.commands import _decide, _export, _new, completion, cut, record, run, standard_streams
@@ -73,11 +74,13 @@ def _command(argv: Sequence[str] | None) -> int:
         return say(error, EXIT_USER)
     except RunFailed as error:
         return say(error, EXIT_FAILED)
-    except MemoryError as error:
-        error.__traceback__ = None  # release the data that the frames hold
-        return say("out of memory; see docs/limits.md", EXIT_FAILED)
     except (Interrupted, KeyboardInterrupt) as error:
         return say(str(error) or "interrupted", EXIT_INTERRUPTED)
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        release_frames(error)
+        return say("out of memory; see docs/limits.md", EXIT_FAILED)
     finally:
         # When called from Python, the process outlives the command, so restore its signal handling.
         if argv is not None:

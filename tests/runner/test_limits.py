@@ -14,8 +14,11 @@ from vicinal.runner.commands.cli import main
 from vicinal.runner.commands.compose._memory import MemoryLimits, memory_limits
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, _sizes, from_python, load_scenario, scenario
+from vicinal.topologies.files import table
+from vicinal.topologies.files.sheet import Unreadable
 
 GIB = 1 << 30
+COMPLETE = ["--set", "topology.generator=complete", "--set", "topology.agents=4000"]
 LARGE = ["binary-tree-31", "--set", "topology.agents=30000"]
 
 
@@ -39,6 +42,7 @@ def nothing_is_built(monkeypatch):
         (["run", *LARGE, "--hosts", "2"], "VICINAL_MEMORY=unlimited"),
         (["sweep", "binary-tree-31", "--grid", "topology.agents=30000"], "30,000 agents needs about"),
         (["run", "summary-tree-31", "--set", "topology.agents=3000"], "share processes with --hosts"),
+        (["run", "summary-tree-31", "--lockstep", *COMPLETE], "summary with 4,000 agents needs about"),
         (["run", "public-tree-31", "--lockstep", "--set", "environment.features=10000"], "is 1,048,576"),
         (["run", "summary-public-63", "--virtual", "--set", "environment.features=5000"], "record.every = 0"),
         (
@@ -70,6 +74,15 @@ def test_a_command_refuses_in_one_line(capsys, tmp_path, arguments, expected):
 def test_bayesian_taxes_for_many_types_are_refused():
     with pytest.raises(ScenarioError, match="use fewer types"):
         vicinal.run(**wide.build_types("fair-bayesian", 100, 10), lockstep=True)
+
+
+def test_a_full_matrix_is_refused_before_it_is_parsed(monkeypatch):
+    monkeypatch.setattr(table, "MOST_EDGES", 1000)
+    path = "".join(" ".join(str(int(abs(i - j) == 1)) for j in range(60)) + "\n" for i in range(60))
+    assert len(table.read(path).links) == 118
+    monkeypatch.setattr(table, "rows_of", lambda *_, **__: pytest.fail("the table was parsed"))
+    with pytest.raises(Unreadable, match="more than 1000 edges"):
+        table.read(("0.5," * 59 + "2\n") * 60)
 
 
 def test_lockstep_is_not_refused_for_messages_that_it_does_not_encode(monkeypatch):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from itertools import islice
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.topologies.files.cells import NAMES, rows_of
@@ -33,7 +35,8 @@ def read(
     Raises:
         Unreadable: naming the line.
     """
-    if text.count("\n") > MOST_EDGES + MOST_NODES:  # fail before spending a minute on parsing
+    # Fail before spending a minute on parsing.
+    if text.count("\n") > MOST_EDGES + MOST_NODES or (form != "edges" and not names and _is_too_dense(text)):
         raise Unreadable(f"more than {MOST_EDGES} edges")
     rows, separator = rows_of(text, blanks=blanks)
     if not rows:
@@ -61,6 +64,17 @@ def read(
     if separator not in (" ", "\t", ","):
         sheet.notes.append(f"its cells are separated by {NAMES.get(separator, separator)}")
     return sheet
+
+
+def _is_too_dense(text: str) -> bool:
+    """Return whether a text is a square table with more non-zero numbers than a graph may have edges."""
+    lines = text.count("\n")
+    last = text.rstrip().rpartition("\n")[2]
+    if abs(len(re.findall(r"[^\s,;]+", last)) - lines) > _MORE:
+        return False
+    allowed = MOST_EDGES + _MORE * lines  # headers and totals are not edges
+    nonzero = re.finditer(r"(?<![^\s,;])[-+0.]*[1-9]", text)
+    return next(islice(nonzero, allowed, None), None) is not None
 
 
 def _read_arrows(rows: Rows, separator: str) -> GraphData:

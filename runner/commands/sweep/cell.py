@@ -106,7 +106,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     except Interrupted:
         raise
     except MemoryError:
-        row["error"] = _limits.OUT_OF_MEMORY
+        row["error"] = f"out of memory; {_limits.ADVICE}"
     except Exception as error:
         # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
