@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -57,7 +57,7 @@ class Budgeting(ApexMechanism[list[float]]):
         """Return whether the funds cover the chosen projects, up to rounding."""
         return math.fsum(outcome * self.costs) <= self.funds * (1.0 + 1e-12)
 
-    def utility(self, private: list[float], allocation: Vector) -> float:
+    def utility(self, private: list[float], allocation: Any) -> float:
         """Return the total score of the funded projects."""
         return float(np.dot(private, allocation))
 

@@ -52,8 +52,8 @@ def list_drawings(runs: Sequence[Run], agents: Sequence[str], only: str | None =
         for column in _select_columns(table, only):
             if column.kind == "amounts" and len(column.entries) > 1 and column.unanimous and not runs[1:]:
                 names, row = {name: name for name in column.entries}, column.row(next(iter(table.rows)))
-                draw = partial(_draw_bars, names, [row], frozenset())
-                drawings.append((f"{column.name.capitalize()}, the same for all agents", _BAR_HEIGHT, draw))
+                title = f"{column.name.capitalize()}, the same for all agents"
+                drawings.append((title, _BAR_HEIGHT, partial(_draw_bars, names, [row], frozenset())))
                 continue
             if column.kind in ("lottery", "actions") or len(column.entries) > _MOST_ENTRIES:
                 title, inches, draw = _plan_vector(table, column, labels)
