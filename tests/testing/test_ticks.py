@@ -50,7 +50,7 @@ def reward_long_reports(amounts, game, reports):
 # examines the mechanism's code. So inject a bug instead: each entry gives a function to patch and a way to
 # corrupt its return value.
 FAULTY_RULES = {
-    "apex-voting": ("apex.ballot.Menu.certificate", understate),
+    "apex-voting": ("apex._certificates.Certificate", understate),
     "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
     "apex-matching": ("apex.place_menu.Menu.certificate", understate),
     "dynamic-game": ("dynamic.reach.split", swap_actions),
