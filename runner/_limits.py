@@ -212,9 +212,12 @@ def screen(
         warn(doubt)
 
 
-def screening(execution: Execution) -> AbstractContextManager[None]:
-    """Return a context in which loading a scenario raises ``ScenarioError`` if it could not be executed."""
-    return _sizes.screening(partial(screen, execution))
+def screening(execution: Execution, *, again: bool = False) -> AbstractContextManager[None]:
+    """Return a context in which loading a scenario raises ``ScenarioError`` if it could not be executed.
+
+    The private inputs are considered only with ``again``. Otherwise call ``require`` after loading.
+    """
+    return _sizes.screening(partial(screen, execution), again=again)
 
 
 def require(loaded: LoadedScenario, execution: Execution, warn: Callable[[str], None] | None = None) -> None:

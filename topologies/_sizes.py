@@ -24,8 +24,9 @@ if TYPE_CHECKING:
 
 # The bytes that loading takes for each agent, directed edge and number; see benchmarks/memory.py.
 _AGENT, _EDGE, _NUMBER = 800, 300, 45
+_CONTAINERS, _NUMBERS = (dict, list, tuple), (float, int)
 
-_screen: ContextVar[Screen | None] = ContextVar("screen", default=None)
+_screen: ContextVar[tuple[Screen | None, bool]] = ContextVar("screen", default=(None, False))
 
 
 class TooLarge(Exception):
@@ -33,12 +34,13 @@ class TooLarge(Exception):
 
 
 @contextlib.contextmanager
-def screening(screen: Screen) -> Iterator[None]:
+def screening(screen: Screen, *, again: bool = False) -> Iterator[None]:
     """Call ``screen`` before any scenario is built in the ``with`` block. It may raise ``TooLarge``.
 
     Its arguments are the scenario, its size, and the estimated bytes of the parts that remain to be built.
+    With ``again``, it is called once more when the private inputs are known.
     """
-    token = _screen.set(screen)
+    token = _screen.set((screen, again))
     try:
         yield
     finally:
@@ -59,7 +61,7 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     if is_bundled(type(environment)):  # a user's subclass may build other inputs
         size = environment._count(spec, size)
     needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
-    if (screen := _screen.get()) is not None:
+    if (screen := _screen.get()[0]) is not None:
         screen(spec, size, needed)
     for limit in read_limits():
         if lower_estimate(needed) > limit.available:
@@ -73,7 +75,8 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
 
 def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
     """Raise ``TooLarge`` if a scenario that has been built fails the current ``screening``."""
-    if (screen := _screen.get()) is not None:
+    screen, again = _screen.get()
+    if screen is not None and again:
         screen(spec, measure_size(graph, private), 0)
 
 
@@ -108,11 +111,11 @@ def measure_size(graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> Prob
 
 def _count_numbers(value: Any, known: dict[int, int]) -> int:
     """Count the numbers in JSON data. ``known`` holds the counts of containers that occur repeatedly."""
-    if not isinstance(value, dict | list | tuple):
-        return isinstance(value, float | int)
+    if not isinstance(value, _CONTAINERS):
+        return isinstance(value, _NUMBERS)
     if not isinstance(value, dict) and (not value or isinstance(value[0], float)):
         return len(value)
     if id(value) not in known:
         items = value.values() if isinstance(value, dict) else value
-        known[id(value)] = sum(_count_numbers(item, known) for item in items)
+        known[id(value)] = sum([_count_numbers(item, known) for item in items if type(item) is not str])
     return known[id(value)]

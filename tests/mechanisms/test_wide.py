@@ -38,7 +38,7 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
         return payload
 
     monkeypatch.setattr(codec, "encode", encode_and_measure)
-    with _sizes.screening(lambda spec, size, unbuilt: counts.append(size)):
+    with _sizes.screening(lambda spec, size, unbuilt: counts.append(size), again=True):
         loaded = from_python.load(PROBLEMS[name](*SIZES[name])["source"])
     result = vicinal.run(loaded, virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict

@@ -71,7 +71,7 @@ def prepare_sweep(plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: 
     """Validate a sweep and choose its output directory. Raise UserError if the sweep is invalid."""
     cells, plan = grids.cells(grid, seeds), resumed_plan(plan, out)
     try:
-        with _limits.screening(plan._execution):
+        with _limits.screening(plan._execution, again=True):
             loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
     except ScenarioError as error:
         raise UserError(str(error)) from None

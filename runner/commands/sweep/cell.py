@@ -96,7 +96,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     row: Row = {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS)}
     began = time.process_time()
     try:
-        with _limits.screening(plan._execution):
+        with _limits.screening(plan._execution, again=True):
             loaded = load_source(plan.source, [*plan.settings, *cell.overrides], cell.seed)
         row["hash"] = loaded.hash
         guarantee.require(loaded, lambda text: None)
