@@ -112,23 +112,23 @@ async def run_processes(
     known = settings.word is not None or settings.protocol == PROTOCOL
     parties = parties_of(loaded, parts, shares, settings.word, settings.block) if shared and known else None
     grants = grants_of(run, parts, shares, shared, parties)
-    if settings.broker is not None:
-        try:
-            await probe(
-                settings.broker,
-                spec.client,
-                run,
-                connections=len(shares if shared else loaded.agents) + bool(loaded.spec.record.every),
-                message_bytes=settings.message_bytes,
-                wills=not shared or parties is not None or min(map(len, shares)) == 1,
-                warn=settings.warn,
-            )
-        except BrokerError as error:
-            raise UserError(str(error)) from None
     async with AsyncExitStack() as stack:
         stores = create_stores(stack, loaded)
         journal = Journal(settings.directory, settings.warn)
         chaos = _chaos(loaded, settings, shares, stores, journal)
+        if settings.broker is not None:
+            try:
+                await probe(
+                    settings.broker,
+                    spec.client,
+                    run,
+                    connections=len(shares if shared else loaded.agents) + bool(loaded.spec.record.every),
+                    message_bytes=settings.message_bytes,
+                    wills=not shared or parties is not None or min(map(len, shares)) == 1,
+                    warn=settings.warn,
+                )
+            except BrokerError as error:
+                raise UserError(str(error)) from None
         goes_on = loaded.spec.recovery.on_down == "continue"
         launched = LaunchState(shares, settings.watch, settings.warn, settings.roll, goes_on)
         hosts = Hosts(
