@@ -106,7 +106,7 @@ async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp
     how: dict[str, Any] = {"virtual": True, "plot": False, "warn": warnings.append}
     calm = await run_async("star-9", out=tmp_path / "calm", **how)
     assert not warnings
-    monkeypatch.setattr(pq, "write_table", full)
+    monkeypatch.setattr(pq, "ParquetWriter", full)
     monkeypatch.setattr("vicinal.runner.record.directory.write_json", full)
     with pytest.raises(UserError, match=r"run directory .*run cannot be written: No space left on device"):
         await run_async("star-9", out=tmp_path / "run", **how)
