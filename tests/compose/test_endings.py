@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import time
 
@@ -70,9 +71,10 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     deployment.up("agent-a01")
     deployment.up("agent-a02")
     assert deployment.processes["recorder"].wait(WAIT) == 1
-    assert "uses rules that differ" in deployment.err("recorder").splitlines()[-1]
+    mismatch = r"a02 uses rules that differ|(a02: neighbour a00|a00: neighbour a02) uses different rules"
+    assert re.search(mismatch, deployment.err("recorder").splitlines()[-1])
     (run_dir,) = (deployment.project.out / "runs").iterdir()
-    assert "uses rules that differ" in json.loads((run_dir / "failed.json").read_text())["error"]
+    assert re.search(mismatch, json.loads((run_dir / "failed.json").read_text())["error"])
     # Like the recorder, the agent with the different rules exits with code 1 and prints an error.
     failed = deployment.processes["agent-a02"]
     assert failed.wait(WAIT) == 1
