@@ -47,7 +47,9 @@ def assign(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
         items.append(NOTHING)
         capacities.append(len(scores) if forbidden else missing)
     environment = {"kind": "items", "items": items, "capacities": capacities, **forbidden}
-    return _scenario(scores, environment, {"name": "apex-allocation", "rule": "hold"})
+    # With many items, adjacent ranks differ little in utility, so bids need longer to rise to their level.
+    rounds = 2 * _ROUNDS if len(found.names) > len(scores) else _ROUNDS
+    return _scenario(scores, environment, {"name": "apex-allocation", "rule": "hold", "rounds": rounds})
 
 
 def match(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
@@ -97,7 +99,7 @@ def _scenario(
             "labels": {i: on_one_line(name) for name, i in ids.items() if i != name},
         },
         "environment": {**environment, "scores": {i: scores[name] for name, i in ids.items()}},
-        "mechanism": {**mechanism, "rounds": _ROUNDS},
+        "mechanism": {"rounds": _ROUNDS, **mechanism},
         "record": {"every": 10},
     }
 

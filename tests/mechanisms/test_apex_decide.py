@@ -68,6 +68,13 @@ def test_the_order_of_rows_and_columns_changes_nothing():
     assert load("assign scores.csv").private == load("assign shuffled.csv").private
 
 
+def test_spare_items_double_the_rounds():
+    assert [load(f"assign {name}").spec.mechanism.rounds for name in ("scores.csv", "old.soi")] == [
+        2000,
+        4000,
+    ]
+
+
 def test_an_agent_with_one_permitted_partner_is_not_called_indifferent():
     loaded = load("match left.csv right.csv --forbid Ben Y")
     assert loaded.family.forecast(loaded.game()) is None
