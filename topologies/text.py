@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 
 # Test for UTF-32 before UTF-16, because their little-endian byte-order marks begin with the same bytes.
 _MARKS = (
@@ -12,6 +13,12 @@ _MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
+
+# The letters of Western European languages that ASCII lacks.
+_WESTERN = "À-ÏÑ-ÖØ-Üßà-ïñ-öø-üœ"
+# Signs that text decoded as cp1252 was in another code page: an unusual character, a run of accented letters
+# (Cyrillic or Greek), or a symbol that begins or continues a word (Polish Ł and ł).
+_NOT_WESTERN = re.compile(rf"[^\t\n\r -~{_WESTERN}\xa0€£°µ²³±×·–—‘’“”„…]|[{_WESTERN}]{{3}}|[£³][^\W\d]")
 
 
 class NotText(ValueError):
@@ -23,8 +30,7 @@ def decode(data: bytes, encoding: str | None = None) -> str:
 
     Args:
         data: the whole file.
-        encoding: a Python encoding name. The default follows the byte-order mark, or is UTF-8. Legacy code
-            pages cannot be told apart and are never guessed.
+        encoding: a Python encoding name. The default follows the byte-order mark, or is UTF-8.
 
     Raises:
         NotText: naming the first invalid byte.
@@ -39,6 +45,23 @@ def decode(data: bytes, encoding: str | None = None) -> str:
         line = data.count(b"\n", 0, start) + 1
         raise NotText(f"line {line}: byte {start}, 0x{data[start]:02x}, is not {used.upper()}") from None
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _decode_or_guess(data: bytes, notes: list[str]) -> str:
+    """Decode a file like ``decode``, but fall back to cp1252 if that gives plausible Western European text.
+
+    Excel saves CSV files in cp1252 in Western Europe and the Americas. The guess is reported in ``notes``.
+    """
+    try:
+        return decode(data)
+    except NotText:
+        partly_utf8 = not data.decode("utf-8", "ignore").isascii()
+        if partly_utf8 or _NOT_WESTERN.search(data.decode("cp1252", "replace")):
+            raise
+    text = decode(data, "cp1252")
+    word = next(word for word in re.split(r'[ \t\n,;|"]', text) if not word.isascii())
+    notes.append(f'the file is not UTF-8 and is read as cp1252; set `encoding` if "{word[:40]}" is wrong')
+    return text
 
 
 def _unmarked(data: bytes) -> str:

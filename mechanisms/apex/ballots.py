@@ -6,7 +6,7 @@ Rankings are ordinal, so ``environment.ranks`` specifies how to convert them to 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -121,7 +121,8 @@ def read(
             raise invalid(
                 f"environment.{key}", f"given for {path.name}", "it only with a .csv file or a workbook"
             )
-    return _orders(path, text)
+    found = _orders(path, text)
+    return replace(found, notes=(*notes, *found.notes))
 
 
 def _load(path: Path, notes: list[str], encoding: str | None, sheet: str | None) -> str:

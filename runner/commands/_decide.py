@@ -58,7 +58,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
     add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores or ranks")
     add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
-    add("--encoding", metavar="NAME", help="character encoding, such as cp1252 (default: UTF-8)")
+    add("--encoding", metavar="NAME", help="character encoding, such as cp1250 (default: detected)")
     add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook (default: the first)")
     add(
         "--set",

@@ -162,14 +162,14 @@ def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys)
 
 
 def test_errors_name_the_options_for_encoding_and_decimal_mark(capsys):
-    Path("t.csv").write_text("Name;Café;Tea\nAda;1.250;3\nBen;4;(5)\n", "cp1252")
+    Path("t.csv").write_text("Name;Кофе;Tea\nAda;1.250;3\nBen;4;(5)\n", "cp1251")
     for options, hint in (
         ("", "--encoding"),
         ("--encoding=x", "--encoding"),
-        ("--encoding=cp1252", "--decimal"),
+        ("--encoding=cp1251", "--decimal"),
     ):
         assert main(f"decide vote t.csv {options}".split()) == 2
         assert hint in capsys.readouterr().err
-    environment = load("vote t.csv --encoding=cp1252 --decimal=,").spec.environment
-    assert environment.alternatives == ("Café", "Tea")
-    assert environment.scores == {"Ada": (1250, 3), "Ben": (4, -5)}
+    environment = load("vote t.csv --encoding=cp1251 --decimal=,").spec.environment
+    assert environment.alternatives == ("Tea", "Кофе")
+    assert environment.scores == {"Ada": (3, 1250), "Ben": (-5, 4)}

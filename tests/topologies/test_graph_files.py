@@ -255,8 +255,8 @@ REFUSED = {
     "equally many neighbours": ("g.txt", "1 2 4\n2 1 3\n3 2 4\n4 1 3\n", "weights or neighbours"),
     "an old code page": (
         "g.csv",
-        "Köln,b\nb,c\n".encode("cp1252"),
-        r"line 1: byte 1, 0xf6, is not UTF-8\).*cp1252",
+        "Łódź,b\nb,c\n".encode("cp1250"),
+        r"line 1: byte 0, 0xa3, is not UTF-8\).*cp1252",
     ),
     "10,000 brackets": ("g.gml", "graph [ " * 10_000, "more than 100 nested brackets"),
     "10,000 elements": ("g.graphml", "<graphml>" * 10_000, "more than 100 nested elements"),

@@ -86,6 +86,36 @@ def test_doubtful_numbers_are_refused(a, b, message, tmp_path):
         values(tmp_path / "t.csv", [("a", "b")])
 
 
+def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("agent;value;Größe (m³)\r\nKöln;1;\r\nNew York;2;\r\nBonn;3;\r\n", "cp1252")
+    loaded = load(TOWNS, utilities={"file": str(path), "columns": ["value"]}, mechanism=MINIMUM)
+    assert loaded.resolved()["environment"]["values"] == dict(zip(IDS, ([1], [2], [3]), strict=True))
+    assert any('read as cp1252; set `encoding` if "Größe" is wrong' in note for note in loaded.notes)
+    path.write_text("São Paulo,Besançon\n", "cp1252")
+    assert 'if "São" is wrong' in reading.read("topology", path.name, tmp_path).notes[-1]
+    path.write_text("agent,Café,Tea\na,1,2\nb,3,4\n", "cp1252")
+    assert ballots.read(path).names == ("Café", "Tea")
+    assert "cp1252" in ballots.read(path).notes[0]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "Wrocław".encode("cp1250"),
+        "Москва".encode("cp1251"),
+        "Αθήνα".encode("cp1253"),
+        "東京".encode("shift_jis"),
+        "Köln".encode("mac_roman"),
+        "Köln".encode("cp1252") + " Süd".encode(),
+    ],
+)
+def test_other_code_pages_are_not_guessed(tmp_path, name):
+    (tmp_path / "g.csv").write_bytes(name + b",b\n")
+    with pytest.raises(Invalid, match=r"is not UTF-8.*topology\.encoding"):
+        reading.read("topology", "g.csv", tmp_path)
+
+
 def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
     (tmp_path / "g.csv").write_text("Köln,Bonn\n", "utf-8")
     (tmp_path / "t.csv").write_text("Ort;t;s;min\nKöln;-1;1.250;1\nBonn;-1;[9, 8];0\nTotal;-2;;\n", "cp1252")

@@ -17,7 +17,7 @@ from vicinal.topologies.files.amounts import _marks
 from vicinal.topologies.files.cells import rows_of
 from vicinal.topologies.files.naming import _LETTERS
 from vicinal.topologies.files.sheet import Unreadable, counted
-from vicinal.topologies.text import decode
+from vicinal.topologies.text import _decode_or_guess, decode
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -86,7 +86,7 @@ def load_text(path: Path, notes: list[str], encoding: str | None = None, sheet: 
     elif sheet is not None:
         raise Unreadable(f"sheet = {shown(sheet)} is given, but the file is not a workbook")
     else:
-        text = decode(data, encoding)
+        text = _decode_or_guess(data, notes) if encoding is None else decode(data, encoding)
     return unicodedata.normalize("NFC", text.translate(_INVISIBLE))
 
 

@@ -121,7 +121,7 @@ def read(
             sheet.capacity_notes.append(f"{counted(len(idle), 'demand')} of 0 left out")
         sheet.check()
     except NotText as error:
-        expected = f'UTF-8, or its encoding as {key}.encoding, as "cp1252" for Windows in Western Europe'
+        expected = f'UTF-8, or its encoding as {key}.encoding, such as "cp1252" or "cp1250"'
         raise invalid(where, f"{shown(name)} could not be read ({error})", expected) from None
     except LookupError as error:
         raise invalid(f"{key}.encoding", f"got {shown(encoding)}", "an encoding that Python knows") from error

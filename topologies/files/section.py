@@ -21,7 +21,7 @@ class FromFile(Section):
     encoding: str | None = Field(
         default=None,
         min_length=1,
-        description='an encoding such as "cp1252"; by default given by the byte-order mark, or UTF-8',
+        description='an encoding such as "cp1250"; by default UTF-8, UTF-16 or cp1252 is detected',
     )
     names: Names | None = Field(
         default=None,
