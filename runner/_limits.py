@@ -41,11 +41,11 @@ _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
 _DRIVER, _NEIGHBOUR = 12_000, 7000
 # Bytes of an agent's MQTT connection, in its process and in the broker together.
 _CONNECTION = 100_000
-# A forked agent process shares most of its pages with the others. This much is its own.
+# Private bytes of a forked agent process, which shares most of its pages with the others.
 _FORKED = 6 * MIB
-# The broker together with the fork server, and the recorder.
+# Bytes of the broker and the fork server together, and bytes of the recorder.
 _SERVICES, _RECORDER = 70 * MIB, 80 * MIB
-# Recording takes this much per value that is recorded in a round, up to the size of the writer's buffers.
+# Bytes per value recorded in one round. The total is capped by the size of the writer's buffers.
 _RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
 # Bytes per row of a record that is read whole.
 _RECORD_ROW = 48

@@ -86,7 +86,7 @@ def is_bundled(definition: object) -> bool:
 
 
 def lower_estimate(estimate: int) -> int:
-    """Return the part of an estimate that must fit into memory. No measured run has needed less."""
+    """Scale a memory estimate down to a lower bound. No measured run has needed less than this bound."""
     return estimate // 2
 
 

@@ -39,7 +39,9 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> None:
-    """Return no bound on the message size, so that hosts with only some of the voters do not group them."""
+    """Declare the message size unbounded. A process that holds only some of the voters then runs them
+    individually.
+    """
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
@@ -53,7 +55,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 class _Vote:
-    """The bidding rounds of all voters, on the timetable of ``waves``."""
+    """Runs the bidding of all voters, with the same message rounds as the per-agent function ``waves``."""
 
     def __init__(
         self, parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]

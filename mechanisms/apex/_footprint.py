@@ -1,4 +1,6 @@
-"""The memory and message sizes of APEX. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use and message sizes of the APEX mechanisms. The constants come from
+benchmarks/memory.py.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def count_alternatives(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Add the scores that are drawn at random."""
+    """Return the problem size, including the scores that will be generated at random."""
     environment = spec.environment
     if environment.file is not None or not isinstance(environment.scores, Uniform):
         return size
@@ -29,7 +31,9 @@ def _width(size: ProblemSize) -> int:
 
 
 def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a vote. Each voter keeps every round's totals; in lockstep, voters share one copy."""
+    """Estimate the memory use of a vote. Each voter keeps every round's totals; in lockstep, voters share one
+    copy.
+    """
     rounds, alternatives = spec.mechanism.rounds, _width(size)
     totals = rounds * alternatives
     return Footprint(
@@ -43,7 +47,9 @@ def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
 
 
 def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate an allocation or a matching. Each agent solves the whole assignment problem in every round."""
+    """Estimate the memory use of an allocation or a matching. Each agent solves the whole assignment problem
+    in every round.
+    """
     rounds, width = spec.mechanism.rounds, _width(size)
     # All preferences travel in one message, in which a normalised score of at least 2^16 takes five bytes.
     scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)

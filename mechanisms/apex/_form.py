@@ -25,7 +25,7 @@ _NAME = re.compile(
 )
 _EMAIL = re.compile(r"(your |recipient )?e-?mail( address)?", re.I)
 _NAMING = (_AGENT, _FIRST_NAME, _LAST_NAME, _NAME, IDENTIFIER, _EMAIL)
-# Facts about a response or a respondent, which are never alternatives.
+# Headers of the columns that describe a response or a respondent. They never name an alternative.
 _METADATA = re.compile(
     r"(start|completion|last modified) time|total points|(your )?age|(zip|post(al)?) ?code", re.I
 )

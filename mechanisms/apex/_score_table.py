@@ -128,7 +128,7 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
     # An unnamed first column is the index of a data frame.
     answers = {k: cells for k, cells in columns.items() if (k or header[k]) and is_answer(header[k], cells)}
     scored = [k for k, cells in answers.items() if holds_numbers(cells)]
-    # Beside numbers, a column of "Yes" answers another question, such as one about consent.
+    # In a table of numeric scores, a column of "Yes" is not a score. It may record consent, for example.
     scored = scored or [k for k, cells in answers.items() if holds_marks(cells)]
     grids: dict[str, list[int]] = {}
     for k, cells in answers.items():

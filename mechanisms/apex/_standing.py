@@ -1,4 +1,4 @@
-"""Voting, item allocation and matching in standing networks."""
+"""Adapt voting, item allocation and matching to standing networks, which stay up and decide repeatedly."""
 
 from __future__ import annotations
 

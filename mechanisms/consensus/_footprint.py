@@ -1,4 +1,6 @@
-"""The memory and message sizes of consensus. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use and message sizes of the consensus algorithms. The constants come from
+benchmarks/memory.py.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +20,16 @@ _DOUBLE = 9  # bytes in MessagePack
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Add the values that are drawn at random."""
+    """Return the problem size, including the values that will be generated at random."""
     if not isinstance(spec.environment.values, Uniform):
         return size
     return replace(size, numbers=size.agents * math.prod(spec.environment.shape or ()))
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a consensus primitive. Averages split long vectors into blocks; the others send them whole."""
+    """Estimate the memory use of a consensus algorithm. Averages split long vectors into blocks; the others
+    send them whole.
+    """
     primitive = spec.mechanism.primitive
     width = nonzero = size.numbers // max(1, size.agents)
     if size.private:

@@ -1,4 +1,4 @@
-"""Consensus in standing networks."""
+"""Adapt the consensus algorithms to standing networks, which stay up and decide repeatedly."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 PARTS = 8
 # The consensus algorithms whose estimates are convex combinations of the inputs in every round.
 CONVEX = ("ratio", "metropolis", "trimmed")
-# The rounding error by which an estimate may leave the range of the inputs, relative to the largest input.
+# The tolerance for an estimate outside the range of the inputs, relative to the largest input.
 ROUNDING = 1e-12
 
 

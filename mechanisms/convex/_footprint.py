@@ -1,4 +1,4 @@
-"""The memory of convex agents. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of convex agents. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the clearing mechanism, whose programs are dense matrices over the periods."""
+    """Estimate the memory use of the clearing mechanism, which has dense matrices over the periods."""
     periods = spec.environment.periods
     return Footprint(
         agent=30_000 + 150 * periods**2,

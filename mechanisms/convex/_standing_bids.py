@@ -115,7 +115,9 @@ class FirstPeriodBid(Bid):
         return Verdict(tuple(text for text, found in faults.items() if found), figures)
 
     def _ration(self, roll: RollCall) -> float:
-        """Return what this member wants of its fallback share, plus its proportion of the unwanted shares."""
+        """Return this member's power under rationing: its demand up to its fallback share, plus a
+        proportional part of the fallback shares that other members leave unused.
+        """
         kept, extra = np.reshape(roll.totals.sums, (2, -1))
         return float(self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0)))
 

@@ -13,7 +13,7 @@ from vicinal.interface._standing import check_keys
 from vicinal.interface.errors import invalid, shown
 
 TIME = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
-# Smaller numbers count periods, and larger ones are probably milliseconds.
+# The range of accepted Unix times. Smaller numbers count periods, and larger ones are probably milliseconds.
 _UNIX_TIMES = (1e9, 1e10)
 
 

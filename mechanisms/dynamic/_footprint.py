@@ -1,4 +1,4 @@
-"""The memory of dynamic games. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of dynamic games. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -12,5 +12,7 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a dynamic game. Each agent has a route to every agent; the solver's tables are bounded."""
+    """Estimate the memory use of a dynamic game. Each agent has a route to every agent; the solver's tables
+    are bounded.
+    """
     return Footprint(agent=20_000 + 80 * size.agents, message=size.degree)

@@ -1,4 +1,6 @@
-"""Dynamic games in standing networks. Each decision is one whole game."""
+"""Adapt dynamic games to standing networks, which stay up and decide repeatedly. Each decision is one whole
+game.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Enumerate support patterns, which say what actions each type of each player may play. The solver tries them
-in this order and selects the first equilibrium.
+"""Enumerate support patterns, which say what actions each type of each player may play. The solver tries one
+pattern after another and returns the first equilibrium that it finds.
 
 A *slot* is one type of an agent, or of a group of symmetric agents. A pattern lists the actions that each
 slot may play. Patterns are ordered by their number of free probabilities, then lexicographically by their

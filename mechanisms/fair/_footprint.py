@@ -1,4 +1,4 @@
-"""The memory of fair sharing. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of the fair-sharing mechanisms. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -13,17 +13,19 @@ if TYPE_CHECKING:
 
 
 def estimate_survey(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate peak-load pricing, in which each agent only finds a route to every agent."""
+    """Estimate the memory use of peak-load pricing, in which each agent only finds a route to every agent."""
     return Footprint(agent=80 * size.agents, message=size.degree)
 
 
 def estimate_reports(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the mechanisms in which each agent also learns every agent's type."""
+    """Estimate the memory use of the mechanisms in which each agent also learns every agent's type."""
     return Footprint(agent=180 * size.agents, message=size.degree)
 
 
 def estimate_bayesian(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate Bayesian taxes. Each type keeps a probability for every count of the others' types."""
+    """Estimate the memory needed to compute Bayesian taxes. Each type keeps a probability for every count of
+    the others' types.
+    """
     types = len(spec.environment.types)
     counts = math.comb(max(0, size.agents - 1) + types - 1, types - 1)
     return Footprint(

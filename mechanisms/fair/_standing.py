@@ -1,4 +1,4 @@
-"""Fair sharing in standing networks."""
+"""Adapt the fair-sharing mechanisms to standing networks, which stay up and decide repeatedly."""
 
 from __future__ import annotations
 

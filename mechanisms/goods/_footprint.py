@@ -1,4 +1,6 @@
-"""The memory and message sizes of the goods mechanisms. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use and message sizes of the goods mechanisms. The constants come from
+benchmarks/memory.py.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +19,17 @@ _MANY_GOODS = 64
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Add the parameters of the utilities. The bundled families have at least two for each good."""
+    """Return the problem size, including the utilities' parameters. Every bundled kind of utility has at
+    least two for each good.
+    """
     listed = spec.utilities.family not in ("quadratic", "quadratic-form", "log-cosh")
     return size if listed else replace(size, numbers=2 * size.agents * spec.environment.goods)
 
 
 def estimate_tables(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the mechanisms in which each agent has a route to every agent and relays all demands."""
+    """Estimate the memory use of the mechanisms in which each agent has a route to every agent and relays all
+    demands.
+    """
     agents, goods = size.agents, spec.environment.goods
     table, reply = 8 * (agents + 1) * goods, _estimate_reply(spec, size)
     advice = 'mechanism.name = "summary" sends and stores only sums of demands'
@@ -38,7 +44,9 @@ def estimate_tables(spec: Scenario, size: ProblemSize) -> Footprint:
 
 
 def estimate_summary(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the summary mechanism, whose messages have a row for each neighbour in the spanning tree."""
+    """Estimate the memory use of the summary mechanism, whose messages have a row for each neighbour in the
+    spanning tree.
+    """
     goods, reply = spec.environment.goods, _estimate_reply(spec, size)
     rows = 1 + (size.degree if size.edges == 2 * (size.agents - 1) else 1)
     return Footprint(

@@ -1,4 +1,6 @@
-"""Private and public goods in standing networks. docs/standing-mechanisms.md derives the error bound."""
+"""Adapt private and public goods to standing networks, which stay up and decide repeatedly.
+docs/standing-mechanisms.md derives the error bound.
+"""
 
 from __future__ import annotations
 
@@ -164,8 +166,8 @@ class _GoodsBid(Bid):
             rules = {**self._rules, "capacities": list(roll.pool)}
             result = yield from run_mechanism(config, self._occasion.number, rules, self._private)
             share = np.where(scarce, np.clip(result.allocation, self._low, self._high), share)
-            # The members' prices differ in the last digits. Dropping those saves a convergecast, unless
-            # some demand is sensitive to them.
+            # The members' prices differ in the last digits. Rounding them makes the prices equal without
+            # another convergecast, but is safe only if no demand is sensitive to those digits.
             if linear or (1e-9 * response * highest_price > self._step).any():
                 agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
             else:

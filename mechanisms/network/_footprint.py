@@ -1,4 +1,4 @@
-"""The memory of the network mechanisms. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of the network mechanisms. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a network mechanism. Each agent has a route to every agent, and a copy of its links."""
+    """Estimate the memory use of a network mechanism. Each agent has a route to every agent, and a copy of
+    its links.
+    """
     links = [own.get("rows") or own.get("links", {}) for own in size.private.values()]
     count = sum(map(len, links))
     users = sum(len(link["coefficients"]) for own in links for link in own.values())

@@ -1,4 +1,6 @@
-"""Shared links in standing networks. Routes and groups are public, and utilities are private."""
+"""Adapt the mechanisms for shared links to standing networks, which stay up and decide repeatedly. Routes and
+groups are public, and utilities are private.
+"""
 
 from __future__ import annotations
 

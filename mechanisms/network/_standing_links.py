@@ -151,7 +151,8 @@ class _Response:
         for _ in range(60 if near != far else 0):
             rate = (near + far) / 2
             halfway = (self._best + rate) / 2
-            # By concavity, the second half of the way loses at least its length times its first slope.
+            # The surplus is concave. Its loss from the midpoint onwards is therefore at least the distance
+            # times the slope at the midpoint.
             if (rate - halfway) * (self._price - self._utility.slope(halfway)) > loss:
                 far = rate
             else:

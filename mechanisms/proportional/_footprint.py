@@ -1,4 +1,4 @@
-"""The memory of two-sided markets. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of two-sided markets. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Add the consumers and suppliers that are drawn at random, if the topology does not state its size."""
+    """Return the problem size. If the topology gives no size, count the consumers and suppliers that will be
+    generated at random.
+    """
     market = spec.environment
     if size.agents or market.players:
         return size
@@ -22,5 +24,5 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate a two-sided market."""
+    """Estimate the memory use of a two-sided market."""
     return Footprint(agent=4000 + 2000 * size.edges // max(1, size.agents))

@@ -1,4 +1,4 @@
-"""Two-sided markets in standing networks."""
+"""Adapt two-sided markets to standing networks, which stay up and decide repeatedly."""
 
 from __future__ import annotations
 

@@ -189,7 +189,7 @@ class _TreeRows(Rows):
         self._lay_out(degree, tree.where(copies).sizes, np.insert(behind, first_edge, own, axis=0))
         self._repeated = self.own[neighbour[copies]]
         self._echoes = self._carried[np.argsort(neighbour[copies])]
-        # Over each edge, an agent adds the neighbour's demand and all its sums except that of the way back.
+        # The sum over an edge is the neighbour's demand plus the neighbour's sums over all its other edges.
         terms, back = degree[neighbour], self._behind[np.argsort(neighbour, kind="stable")]
         self._segments = np.cumsum(terms) - terms
         self._added = _ranges(self.own[neighbour], terms)

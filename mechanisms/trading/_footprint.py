@@ -1,4 +1,4 @@
-"""The memory of the bandwidth mechanisms. The constants come from benchmarks/memory.py."""
+"""Estimate the memory use of the bandwidth mechanisms. The constants come from benchmarks/memory.py."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Add the agents that are drawn at random. Each is adjacent to the managers of its links."""
+    """Return the problem size, including the agents that will be generated at random. Each of them is
+    adjacent to the managers of its links.
+    """
     draw = spec.environment.draw
     if draw is None or size.agents:
         return size
@@ -33,12 +35,12 @@ def _count_needs(spec: Scenario, size: ProblemSize) -> tuple[int, int, int]:
 
 
 def estimate_maxmin(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate max-min sharing."""
+    """Estimate the memory use of max-min sharing."""
     _, needs, _ = _count_needs(spec, size)
     return Footprint(agent=5000 + 1000 * needs // max(1, size.agents), advice="use fewer agents or links")
 
 
 def estimate_post(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the trading post, whose optimum needs a dense matrix over the links."""
+    """Estimate the memory use of the trading post, whose optimum needs a dense matrix over the links."""
     links, _, pairs = _count_needs(spec, size)
     return replace(estimate_maxmin(spec, size), judge=28 * links**2 + 48 * pairs)

@@ -1,4 +1,4 @@
-"""The trading post and max-min sharing in standing networks."""
+"""Adapt the trading post and max-min sharing to standing networks, which stay up and decide repeatedly."""
 
 from __future__ import annotations
 

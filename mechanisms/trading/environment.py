@@ -114,8 +114,8 @@ class BandwidthSection(Section):
         return self
 
     def _coefficients(self) -> dict[str, dict[str, float]]:
-        """Return each agent's resource needs per job (its unit of work), as ``{agent: {link: amount}}``. Omit
-        zero amounts, and agents that list their links without amounts.
+        """Return the amount of each link that each agent needs per job, as ``{agent: {link: amount}}``. Zero
+        amounts are omitted, as are agents that list their links without amounts.
         """
         tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
         return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}

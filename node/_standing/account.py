@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     Done = Callable[[BaseException | None], object]
     Submit = Callable[[Callable[[], None], Done], object]
 
-# A restarted member skips this many schedule revisions, to pass any that were sent after its last write.
+# A restarted member adds this to the stored schedule revision, so that its next revision exceeds any that it
+# sent without storing it.
 _REVISION_GAP = 1000
 
 
@@ -129,7 +130,7 @@ class Account:
             self.store(late, lambda error: report(late) if error is None else None)
 
     def store_input(self, update: InputUpdate, done: Done | None) -> None:
-        """Adopt and store an input. Inputs that arrive during a write share the next write."""
+        """Apply and store an input. Inputs that arrive during a write are stored by the next one."""
         self.state.update = update
         self._input_callbacks += [done] if done else []
         if not self._storing_input:

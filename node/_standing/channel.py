@@ -103,7 +103,7 @@ class Channel:
         self._publish(topics.to(self._network, self._member, neighbour), payload)
 
     def _send(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        # Statuses are not retained, because each is valid for one decision only.
+        # Statuses are published without MQTT's retain flag, because each is valid for one decision only.
         if topic == self.driver.announcer.topic:
             payload = wire.Announcement(self._number, self._digest, self.neighbours, payload).pack()
         self._publish(topic, payload)

@@ -1,4 +1,4 @@
-"""The public terms of a standing network."""
+"""The configuration that all members of a standing network share, called its public terms."""
 
 from __future__ import annotations
 

@@ -52,7 +52,9 @@ class DecisionDriver(Agent):
         return _PausingSynchroniser(self)
 
     def go_on_without(self, who: dict[str, str]) -> None:
-        """Exclude neighbours, but keep the others' first messages to avoid waiting for retransmissions."""
+        """Continue without some neighbours. Keep the first-round messages of the remaining neighbours, so
+        that they need not be retransmitted.
+        """
         early = [] if self.joined else self.keeper.buffered()
         super().go_on_without(who)
         for message in early:

@@ -41,7 +41,9 @@ class VetoBackoff:
         self._cause = ""
 
     def record(self, ballot: Ballot | None) -> None:
-        """Account for the decision that has just ended. The ballot is None if the member stayed out."""
+        """Update the back-off for the decision that has just ended. The ballot is None if the member stayed
+        out.
+        """
         if ballot is None:
             self._remaining = max(0, self._remaining - 1)
         elif ballot.veto is not None:
@@ -93,7 +95,7 @@ class Participation:
         return self._veto_at if self.ballot.paused and not self.concluded else math.inf
 
     def advance(self) -> None:
-        """Do whatever the state of the protocol, the ledger and the device now allows."""
+        """Take the next step of the decision, if the protocol, the ledger and the device are ready for it."""
         ballot, channel = self.ballot, self._channel
         if self.concluded:
             return

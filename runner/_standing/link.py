@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 # Seconds before a refused login or subscription is tried again.
 _RETRY = 2.0
-# A broker that has sent nothing for this many seconds is probed, and has as long again to answer.
+# Probe a broker that has sent nothing for this many seconds, and wait equally long for its answer.
 _SILENCE = 5.0
 
 

@@ -69,7 +69,7 @@ def _check_agreement(history: History) -> StudyCheck:
 def _check_bound(
     study: Study, name: str, ratios: NDArray[np.float64], claim: str, subject: str
 ) -> StudyCheck:
-    """Check that no interval's ratio of a measurement to its tolerance exceeds 1."""
+    """Check that a measurement is within its tolerance in every interval, given the ratios of the two."""
     k = int(np.nanargmax(ratios))
     if ratios[k] <= 1:
         return StudyCheck(name, True, claim)

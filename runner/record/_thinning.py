@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 FULL_ROUNDS, FULL_VALUES = 256, 200_000
-# The number of final values that each series keeps. Agents may record two more steps after their outcome.
+# The number of trailing values kept in each series. It must cover the step with an agent's outcome and the
+# two steps that the agent may record afterwards.
 TAIL = 3
 
 

@@ -144,8 +144,8 @@ def test_in_a_consensus_that_fell_apart_each_agent_is_held_against_its_own_part(
             assert targets[agent] == pytest.approx(sum(values) / len(values), rel=1e-15)
     assert each.target == "the mean of its component"
     errors = distance(run)
-    # Check that the error keeps falling. The error would level off if the network's two components were
-    # compared with the same mean.
+    # Check that the error keeps falling. Each of the two components converges to its own mean, so an error
+    # measured against a common mean would level off.
     assert errors.values[errors.values.size // 2] < 1e-2 * errors.values[0]
     assert errors.values[-1] <= 1e-6
 

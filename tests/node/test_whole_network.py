@@ -1,4 +1,6 @@
-"""The vectorised set-up and judge of the summary mechanism give the same bits as the per-agent code."""
+"""Test that the vectorised set-up and judge of the summary mechanism give the same bits as the per-agent
+code.
+"""
 
 import random
 from dataclasses import replace

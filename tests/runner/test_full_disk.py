@@ -1,4 +1,4 @@
-"""A failed write leaves no empty or partial file. A limit on file sizes stands in for a full disk."""
+"""Test that a failed write leaves no empty or partial file. A limit on file sizes simulates a full disk."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The growth benchmark has a job for every bundled mechanism."""
+"""Test that the growth benchmark has a job for every bundled mechanism."""
 
 from benchmarks.growth import JOBS, WARM_UP_AGENTS
 from vicinal.interface import plugins

@@ -1,4 +1,6 @@
-"""Thinning, merging and sampling of long records. The thresholds are lowered, so that short runs are long."""
+"""Test thinning, merging and sampling of long records. The thresholds are lowered, so that short runs count
+as long.
+"""
 
 import hashlib
 import random

@@ -103,7 +103,7 @@ class DirectMechanism(Mechanism, Generic[T]):
         return inputs
 
     def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
-        """Estimate the routes to all other agents that each agent finds before its protocol starts."""
+        """Estimate the memory of the routing table that each agent builds before its protocol starts."""
         return Footprint(agent=80 * size.agents, message=size.degree)
 
     def rules(self, spec: Scenario) -> Rules:

@@ -186,7 +186,8 @@ def network(
     depth, measures = wires.depth, wires.pack()
     moves = rules["dynamics"]["moves"] or moves_for(depth, diameter)
     # The gap includes the value of each link's unused capacity. Its rounding error is proportional to the
-    # link's total load, and so to the number of users. BARE allows for that only on small links.
+    # link's total load, and so to the number of users. The constant BARE covers this error only on links with
+    # few users.
     users = max((len(channel.members) for channel in own.channels.values()), default=1)
     rounding_factor = max(1.0, users / BARE)
 

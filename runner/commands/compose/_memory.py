@@ -69,7 +69,9 @@ def memory_limits(
 
 
 def _reserve(estimate: int) -> int:
-    """Return the MiB to add to a limit for an estimate in bytes. The base covers less than one step."""
+    """Convert an estimate in bytes to the MiB to add to a limit, rounded down to whole steps. The base limit
+    covers the remainder.
+    """
     return (_HEADROOM * estimate >> 20) // _STEP * _STEP
 
 

@@ -28,7 +28,9 @@ _FIELDS = ("number", "start", "status", "reason", "share", "limit", "fallback", 
 
 @dataclass
 class _RunningTotals:
-    """A ledger's totals, for which each call reads only the entries that may have changed since the last."""
+    """Keeps a ledger's totals up to date, reading only the entries that may have changed since the last
+    update.
+    """
 
     _final: Totals = field(default_factory=Totals)
     _unconfirmed: list[int] = field(default_factory=list)

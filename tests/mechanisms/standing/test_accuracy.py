@@ -1,4 +1,4 @@
-"""The verdict's error bounds the distance from an optimum that an independent method computes."""
+"""Test that a decision's error bound is at least its distance from an independently computed optimum."""
 
 import math
 import random

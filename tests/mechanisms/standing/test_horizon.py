@@ -1,4 +1,6 @@
-"""Convex agents re-plan at every decision. Energy is measured at the devices, guard times included."""
+"""Test convex agents that re-plan at every decision. Energy is measured at the devices, including guard
+times.
+"""
 
 import itertools
 import math

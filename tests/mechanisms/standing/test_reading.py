@@ -1,4 +1,4 @@
-"""Network files and private inputs are either right or refused with the cause."""
+"""Test that network files and private inputs are read correctly, or refused with the cause."""
 
 import builtins
 import io

@@ -1,4 +1,4 @@
-"""Every mechanism runs from a public network file and one private file per owner."""
+"""Test that every mechanism runs from a public network file and one private file per owner."""
 
 import json
 from pathlib import Path

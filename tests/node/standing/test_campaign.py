@@ -1,4 +1,6 @@
-"""Standing networks with real mechanisms: a slice of the fault campaign, memory, and a varying capacity."""
+"""Test standing networks with real mechanisms under random faults, for memory growth, and with a varying
+capacity.
+"""
 
 import gc
 import weakref

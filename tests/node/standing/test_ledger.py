@@ -1,4 +1,4 @@
-"""The ledger file."""
+"""Test writing and reading a member's ledger file."""
 
 import shutil
 import sqlite3

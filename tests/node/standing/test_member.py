@@ -1,4 +1,4 @@
-"""The behaviour of members as their owners see it."""
+"""Test the decisions and schedules that the members of a standing network report to their owners."""
 
 import math
 import random

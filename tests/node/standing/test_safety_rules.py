@@ -1,4 +1,6 @@
-"""Each safety rule has a scenario that is safe as built, and breaks a guarantee once the rule is removed."""
+"""Test that every safety rule is needed: its scenario is safe with the rule, and violates a guarantee without
+it.
+"""
 
 import __future__
 
