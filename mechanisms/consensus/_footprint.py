@@ -27,8 +27,8 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of a consensus algorithm. Averages split long vectors into blocks; the others
-    send them whole.
+    """Estimate the memory use of a consensus algorithm. Averaging algorithms send a long vector in several
+    pieces, whereas the other algorithms send it in one message.
     """
     primitive = spec.mechanism.primitive
     width = nonzero = size.numbers // max(1, size.agents)
@@ -47,7 +47,8 @@ def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
         )
     return Footprint(
         agent=4000 + 250 * width,
-        message=_DOUBLE * nonzero if primitive == "tree" else 0,  # exact sums omit zeros
+        # Messages that carry exact sums leave out the entries that are zero.
+        message=_DOUBLE * nonzero if primitive == "tree" else 0,
         first_message=_DOUBLE * width if primitive in ("minimum", "maximum") else 0,
         advice="use fewer agents or shorter vectors",
     )

@@ -51,12 +51,13 @@ def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
         return 0
     rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
     if applies(rules, private):
-        # Agents find the smallest and largest input by flooding. Long vectors are split into blocks, and each
-        # block takes its own flood.
+        # Agents find the smallest and largest input by flooding. A long vector is split into pieces of
+        # ``BLOCK`` entries, which are flooded one after another.
         return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)
     if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
-        # The agents flood one more value, which takes as many rounds as the diameter. Trimmed averaging needs
-        # the smallest node degree. Other algorithms need the range of the inputs for a relative tolerance.
+        # Add the rounds of one more flood, which takes as many as the graph's diameter. In trimmed averaging,
+        # this flood finds the smallest node degree. In other algorithms it finds the range of the inputs,
+        # which a relative tolerance needs.
         rounds += diameter
     return rounds + 1 if rules["primitive"] == "metropolis" else rounds
 

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 
 class ValuesAdapter(StandingAdapter):
-    """An owner's input is its value. The value's shape and all weights are public."""
+    """The adapter that runs consensus repeatedly in a standing network. Each member's private input is its
+    value. The shape of the values and all members' weights are public.
+    """
 
     private_keys = ("values", "seed")
     input_keys: ClassVar[Mapping[str, str]] = {"environment.values": "value"}

@@ -1,4 +1,4 @@
-"""Vectorised consensus, which runs many agents as one generator.
+"""A vectorised implementation of consensus, in which one Python generator runs many agents at once.
 
 Measurements and results are bit-identical to those of ``consensus``. Discovery uses ``census``, and averages
 use arrays. The exact primitives, which take few rounds, and trimmed averaging run each agent's own protocol.
@@ -142,7 +142,8 @@ def _averaging(
         outside = yield BlockMessages(kind, says, parts.keys() if main.private else (), _measure=measure)
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
-        with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards
+        # Ignore floating-point warnings, because np.where also evaluates the branch that it discards.
+        with np.errstate(all="ignore"):
             if rule == "windows":
                 over = side.hear(main.report, beside, round_)
             else:

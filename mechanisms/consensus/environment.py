@@ -205,8 +205,8 @@ def contract(spec: Scenario) -> dict[str, Any]:
     extra |= {key: value for key in ("accelerate", *SCHEDULE_KEYS) if (value := getattr(mechanism, key))}
     if mechanism.pairwise or mechanism.edge_probability:
         extra["seed"] = spec.seed
-    # Let asynchronous agents bypass an edge that has stopped delivering messages. Time-varying graphs are
-    # excluded, because they may need that edge to stay connected.
+    # Let asynchronous agents bypass an edge that has stopped delivering messages. This is not allowed on a
+    # time-varying graph, which might be disconnected without that edge.
     if _converges(spec) and spec.synchrony.mode == "free" and not mechanism.graphs:
         extra["bypass"] = True
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
@@ -254,7 +254,8 @@ class PrivateValues(Environment):
         if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGES:
             for agent, own in inputs.items():
                 _check_values(spec, agent, own["value"])
-            # Tell every agent if the graph has one-way edges, because its own edges need not reveal that.
+            # If the graph has any one-way edge, tell every agent, because an agent cannot always detect this
+            # from its own edges.
             if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
                 return {agent: {**own, "directed": True} for agent, own in inputs.items()}
         return inputs

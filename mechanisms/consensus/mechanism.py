@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
-# These algorithms have no intermediate estimate. They record the number of agents counted so far instead.
+# These consensus algorithms have no estimate of the result until they finish. To show progress, they record
+# how many agents have been counted so far.
 COUNTED = ("set", "tree")
 EXTREMA = ("minimum", "maximum", "diameter")
 
@@ -36,10 +37,12 @@ class Consensus(Mechanism):
     environments = ("consensus",)
     says = "the sender's current estimate, or the values that it has collected"
     section: ClassVar[type[Section]] = ConsensusMechanism
+    # The import paths are empty because ``vicinal.interface.registry`` finds these protocols by the
+    # mechanism's name.
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "",
         "free": "",
-    }  # ``interface.registry`` finds the protocols by the mechanism's name
+    }
     agreed = ("primitive", "rounds")
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "consensus is not a game, so it has no equilibrium",

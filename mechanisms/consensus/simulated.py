@@ -118,7 +118,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     if len({results[i].satisfied for i in parts}) != 1:
         yield f"{primitive}: only some agents had converged when they stopped"
     if not all(results[i].satisfied for i in parts):
-        return  # max_rounds ended the run, and the agents did not claim convergence
+        return  # The run hit max_rounds before converging, so there is no accuracy to check.
     estimates = [value[0] for value in found.values() if value]
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"

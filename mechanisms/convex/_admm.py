@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _MAX_STEPS = 3000
 _MEMORY = 10
-# The iterations to wait between optimality tests, between infeasibility tests, and between changes of the
+# The number of iterations between optimality tests, between infeasibility tests, and between changes of the
 # ADMM penalty, respectively.
 _PROOF_WAIT, _PROBE_WAIT, _PENALTY_WAIT = 5, 25, 20
 
@@ -33,8 +33,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
     units, (squares, (scales, agents)) = yield from agree_on_units(
         task, weights * weights, np.array([program.use_scale, 1.0])
     )
-    # With soft limits, the search minimises the overload instead of the cost. The objective is then measured
-    # in units of load instead of money.
+    # If the limits are soft (they may be exceeded), the search minimises the excess load instead of the cost.
+    # The objective is then measured in units of load instead of money.
     if task.soft:
         units = replace(
             units, money=largest(units.size) / agents, least_turnover=float(units.size.min()) / agents
@@ -49,15 +49,18 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
         )
         allowed = task.tolerance * state.turnover
-        if task.soft:  # a small overload must be accurate relative to itself
+        # Tighten the tolerance if the excess load is small, so that its relative error stays small too.
+        if task.soft:
             allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
             own, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
-            # Rounding can make a regret negative, and so hide another agent's regret in the total.
+            # Also test the sum of the positive regrets. Rounding can make one agent's regret negative, which
+            # would cancel another agent's regret in the plain total.
             if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
                 state = replace(state, status="optimal", gap=gap, verified=own <= allowed)
-        # The duality gap is known only at the end. Until then, ADMM's residual takes its place in the record.
+        # Record the duality gap as the error of the search. The gap is known only in the last iteration, so
+        # earlier iterations record ADMM's residual instead.
         error = (
             state.gap / state.turnover
             if state.status == "optimal"
@@ -69,9 +72,10 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             if task.may_rescale and state.used < OVERSIZED * largest(units.size):
                 return
             if task.suspicious and not feasible:
-                # Test whether the shared limits can be met at all. Every agent ignores its cost and relieves
-                # the violated limits as far as it can. If a weighted violation remains, the problem is
-                # infeasible. The weights are the direction in which the prices diverge in that case.
+                # Test whether the shared limits can be met at all. Every agent ignores its cost and reduces a
+                # weighted sum of the limits' violations as far as it can. If that sum stays positive, the
+                # problem is infeasible. The weights are the direction in which the prices of an infeasible
+                # problem diverge.
                 direction = excess / squares / largest(np.abs(excess / squares))
                 _, relief, _ = yield from _sum_regrets(
                     program.scale_cost(0.0), state.z, task.coefficients @ direction
@@ -208,7 +212,8 @@ class _Splitting:
         scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
         dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
         factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
-        # The range is wide because a large fixed load makes the first penalty far too small.
+        # The penalty may move far from its initial value, because a large fixed load makes that value far too
+        # small.
         if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e12:
             return False
         self.state = self.state + self.weights * new * (1 / factor - 1)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.runner.judge.result import Result
 
-# The maximum number of limits in the overview, and of agents drawn separately in one chart.
+# The overview shows at most this many shared limits, and a chart draws at most this many agents separately.
 _MOST = 6
 _FAR = 3.0  # A chart omits a limit's bound if the bound exceeds this multiple of the peak power use shown.
 
@@ -45,7 +45,9 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
 
 
 def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
-    """Give each layer the colour that it has in other charts, unless its own chart already uses that."""
+    """Colour the layers of stacked charts so that a label has the same colour in every chart, unless
+    another layer of the same chart already has that colour.
+    """
     known: dict[str, int] = {}
     coloured = dict(charts)
     for name, chart in sorted(charts.items(), key=lambda item: -len(item[1].stacked)):
@@ -59,8 +61,9 @@ def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
 
 
 def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, str]:
-    """Return each agent's layer in a stacked chart. Many agents are grouped by their kind of device. If all
-    are of one kind, the largest users keep their own layers.
+    """Return the label of each agent's layer in a stacked chart. If there are too many agents for a layer
+    each, group them by kind of device. If all devices are of one kind, give the largest users a layer each
+    and merge the rest.
     """
     if len(members) <= _MOST:
         return {i: i for i in members}
@@ -73,7 +76,9 @@ def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, st
 
 
 def _chart_uses(game: Game, found: Result, limit: str) -> PeriodChart:
-    """Return the stacked uses of one limit's members, with their total and the limit's bounds."""
+    """Return a stacked chart of the agents' power use under one shared limit, with lines for the total and
+    for the limit's bounds.
+    """
     members = [i for i in found.allocation if limit in game.private[i]["coefficients"]]
     layers: dict[str, Array] = {}
     for agent, label in _label_layers(game, found, members).items():

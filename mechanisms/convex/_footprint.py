@@ -12,7 +12,9 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of the clearing mechanism, which has dense matrices over the periods."""
+    """Estimate the memory use of the clearing mechanism, whose dense matrices grow with the square of the
+    number of periods.
+    """
     periods = spec.environment.periods
     return Footprint(
         agent=30_000 + 150 * periods**2,

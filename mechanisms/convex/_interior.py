@@ -60,8 +60,9 @@ class PrivateVariables(Variables):
         self.program = program
         self.free = np.zeros(len(program.q) + len(program.b))
         self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
-        # Bounds on single variables are folded into the diagonal of the Newton matrix. All other inequalities
-        # keep their own rows, because eliminating them would lose half of the significant digits.
+        # Bounds on single variables are eliminated from the Newton system, which only adds terms to its
+        # diagonal. All other inequalities keep their own rows, because eliminating them would lose half of
+        # the significant digits.
         self._bound = (program.G != 0).sum(1) <= 1
         self._general = ~self._bound
         # For each bound, the index of its variable and its coefficient.
@@ -172,7 +173,9 @@ class SharedVariables(Variables):
         return self._gather(self._below + pull) + self._equal if residuals else self._gather(pull)
 
     def _gather(self, pull: Array) -> Array:
-        """Convert one residual per bound into the equivalent change of each row's load."""
+        """Convert the residuals of the bounds into the equivalent change of load on each limit in each
+        period.
+        """
         return np.asarray(self.slope * self._sum_by_row(self._sign * self._ratio * pull))
 
     def direction(self, move: Array, target: Array) -> Direction:

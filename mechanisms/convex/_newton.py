@@ -1,8 +1,8 @@
 """The price search "newton": a distributed form of Mehrotra's interior-point method. Each agent eliminates
 its own variables from the Newton system, which leaves a system for the prices.
 
-A step takes three waves. The agents bid linear demand curves and the root clears their sum; they correct
-that prediction; and they agree on a step length.
+An iteration takes three passes up and down the spanning tree. The agents bid linear demand curves and the
+root clears their sum; they correct that prediction; and they agree on a step length.
 """
 
 from __future__ import annotations
@@ -27,8 +27,9 @@ _FINE_GAP = 1e-9
 # Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
 # _DIVERGED. The flag ``task.suspicious`` selects the lower threshold _SUSPICIOUS.
 _SUSPICIOUS, _DIVERGED = 1e5, 1e15
-# The barrier term of a shared limit is weighted by this factor times its number of members. Without the
-# weight, the private constraints outweigh the shared ones, and the number of steps grows with the agents.
+# The barrier term of a shared limit is weighted by this factor times the number of agents under that limit.
+# Without the weight, the agents' private constraints dominate the shared ones, and the number of iterations
+# grows with the number of agents.
 _MEMBER_WEIGHT = 0.15
 
 
@@ -81,11 +82,13 @@ class _InteriorPoint:
         # These are the periods in which the agent's use depends on its variables.
         self.active = np.flatnonzero(program.U.any(1))
         self.active_use = program.U[self.active]
-        # The right-hand sides of the agent's Newton system: the residuals, then one per active period.
+        # The right-hand sides of the agent's Newton system. The first column holds the residuals, and there
+        # is one more column for each period in ``self.active``.
         self.sides = np.zeros((len(self.own.matrix), 1 + len(self.active)))
         self.sides[: len(program.q), 1:] = self.active_use.T
         self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
-        # A bid is the upper triangle of a matrix over all periods. These entries of it can be nonzero.
+        # The agent sends the slopes of its demand curve as the upper triangle of a (periods, periods) matrix.
+        # This mask selects the entries that can be nonzero.
         self.bid_entries = np.outer(program.U.any(1), program.U.any(1))[_upper_triangle(periods)]
         self.triangle = np.triu(np.ones((len(self.active),) * 2, bool))
         self.largest_coefficient = largest(np.abs(task.coefficients))
@@ -99,7 +102,9 @@ class _InteriorPoint:
         return np.asarray(self.weights @ price.reshape(len(self.weights), -1))
 
     def _load_change(self, solution: Array) -> Array:
-        """Return the change of this agent's load in each shared row, for each column of ``solution``."""
+        """Return the change of this agent's load on each shared limit in each period, for each column of
+        ``solution``.
+        """
         program = self.task.program
         change: Array = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
         return change.reshape(-1, *solution.shape[1:])
@@ -201,7 +206,8 @@ class _InteriorPoint:
 
         candidates = []
         own_target, shared_target = centre - own.s * own.m, centre * rows.weight - rows.s * rows.m
-        for weight in (1.0, length):  # try the second-order correction both in full and damped
+        # Try the second-order correction twice: at full size, and scaled by the predictor's step length.
+        for weight in (1.0, length):
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)
             mine = own.direction(solution, own_target - weight * private.s * private.m)

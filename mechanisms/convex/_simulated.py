@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig
     from vicinal.runner.judge.simulated_run import Records
 
-# On graphs with more agents, the search stops after one step, because each sum takes many rounds.
+# On graphs with more than this many agents, the price search is limited to one iteration, because each sum
+# over all agents takes many rounds.
 _FEW = 10
 
 

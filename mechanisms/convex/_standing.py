@@ -1,4 +1,6 @@
-"""Convex agents in standing networks: each decision plans a horizon, of which the first period applies."""
+"""Adapt the clearing mechanism to standing networks, which stay up and decide repeatedly. Each decision
+plans several periods ahead (the horizon), but only its first period takes effect.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,9 @@ _TIMES = {"vehicle": ("arrive", "depart", "measured"), "heat-pump": ("measured",
 
 
 class HorizonAdapter(StandingAdapter):
-    """An owner's input is its device and, optionally, its own tariff. A period is one interval."""
+    """The adapter that runs the clearing mechanism in a standing network. Each member's private input is
+    its device and, optionally, its own tariff. A period of a schedule lasts from one decision to the next.
+    """
 
     private_keys = ("agents",)
     kind_key = "device"
@@ -37,7 +41,8 @@ class HorizonAdapter(StandingAdapter):
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         section["agents"] = {}
-        # A scenario has no profiles with a start time. ``check_public`` reads them as written.
+        # Scenario validation does not accept time series that have a start time, so replace them with
+        # placeholder numbers. ``check_public`` reads the original series from the network file.
         limits = section.get("limits")
         for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
             for key in ("tariff", *_BOUNDS):
@@ -117,7 +122,9 @@ class HorizonAdapter(StandingAdapter):
     def _read_device(
         self, member: str, given: Mapping[str, Any], tariff: Any, *, timed: bool
     ) -> dict[str, Any]:
-        """Validate a device. If it is ``timed``, each decision checks what the device can still reach."""
+        """Validate a device. If ``timed`` is true, do not check that it can meet its energy or temperature
+        targets, because each decision works out what is still achievable.
+        """
         profiles = {key: given[key] for key in _PROFILES if isinstance(given.get(key), dict)}
         start = max((profile["start"] for profile in profiles.values()), default=0.0)
         horizon = self._horizon(int(start // self.network.interval))

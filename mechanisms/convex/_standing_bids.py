@@ -1,4 +1,6 @@
-"""One decision of convex agents in a standing network, with or without fallback shares."""
+"""One member's part in a single decision of the clearing mechanism in a standing network. The network may
+define fallback shares, which are the amounts that members may use without a decision.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +30,16 @@ if TYPE_CHECKING:
 
 
 def _adopt_rule(private: Mapping[str, Any], roll: RollCall) -> PrivateInput:
-    """Return the private input with the common price rule: ADMM if any participant needs it."""
+    """Return the private input with the price search that all participants will use: "admm" if any of them
+    needs it, and otherwise "newton".
+    """
     return {**private, "rule": "admm" if roll.totals.maxima[0] else "newton"}
 
 
 class ScheduleBid(RepeatedBid):
-    """A decision without fallback shares, whose result is the schedule for the whole horizon."""
+    """One member's part in a decision of a network that has no fallback shares. The result is the member's
+    schedule for all planned periods.
+    """
 
     def __init__(
         self, mechanism: Mechanism, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: Occasion
@@ -47,12 +53,14 @@ class ScheduleBid(RepeatedBid):
         result = {**(proposal.result or {}), **self._plan.report}
         if result["status"] == "infeasible":
             raise NoDecision("no schedules satisfy all limits in this horizon")
-        # Horizons overlap, so charging each horizon's tax would bill a period many times.
+        # Report no payment. Successive decisions plan overlapping periods, so charging the tax of every plan
+        # would bill each period many times.
         return Proposal(terms=replace(proposal.terms, sums=(0.0,)), result=result)
 
 
 class FirstPeriodBid(Bid):
-    """A decision that plans the horizon within the participants' fallback shares and grants its first period.
+    """One member's part in a decision that schedules all periods of the horizon within the sum of the
+    participants' fallback shares. The power scheduled for the first period becomes the member's limit.
 
     If the horizon is infeasible, the first period is rationed without payments.
     """
@@ -74,7 +82,7 @@ class FirstPeriodBid(Bid):
         wanted = entitled if plan.wanted is None else plan.wanted
         self._kept, self._extra = min(wanted, entitled), max(0.0, wanted - entitled)
         self.memory = plan.memory
-        # Fixed loads within their fallback shares need no search.
+        # The price search is skipped if every device is a fixed load that stays within its fallback share.
         active = plan.device["device"] != "load" or np.max(plan.device["power"]) > entitled
         self.terms = Terms(
             tuple(np.r_[weights * self._kept, weights * self._extra].tolist()),
@@ -124,13 +132,17 @@ class FirstPeriodBid(Bid):
     def _settle(
         self, member: str, roll: RollCall, power: float, quotes: Array
     ) -> Generator[Say, Heard, tuple[float, Array]]:
-        """Return the first period's power and prices without the search's small errors."""
+        """Return the first period's power and prices, corrected for small errors of the price search. The
+        power is scaled down to fit the limits, and a limit that does not bind gets the price 0.
+        """
         found = yield from convergecast(member, (self._weights * power).tolist(), quotes.tolist())
         load, pool = np.array(found.total), np.array(roll.pool)
         price = np.where(pool - load <= roll.members * self._step, found.maxima, 0.0)
         return power * self._fit(load, pool), price
 
     def _fit(self, load: Array, room: Array) -> float:
-        """Return the largest factor, at most 1, that makes the load fit on each of this member's limits."""
+        """Return the largest factor, at most 1, by which ``load`` can be multiplied without exceeding
+        ``room`` on any limit that applies to this member.
+        """
         over = (self._weights > 0.0) & (load > room)
         return float((room[over] / load[over]).min(initial=1.0))

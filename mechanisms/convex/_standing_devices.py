@@ -1,4 +1,6 @@
-"""Turn an owner's device into its problem for one horizon, and carry its state between decisions."""
+"""Build a device's scheduling problem for one decision of a standing network, and track the device's state
+(energy still needed, or room temperature) from one decision to the next.
+"""
 
 from __future__ import annotations
 
@@ -21,20 +23,22 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Vector
 
 _IDLE = {"device": "load", "power": 0.0}
-# After an outage, at most this many intervals are read from the ledger.
+# After an outage, a device's state is estimated from its recorded power limits in at most this many past
+# intervals.
 _LONGEST_GAP = 10_000
-# Interior-point methods need a choice of schedules. A device keeps this fraction of its power free to vary.
+# Interior-point methods need a feasible set with an interior, so a device's constraints leave this fraction
+# of its power free to vary.
 _LEEWAY = 1e-3
 
 
 @dataclass(frozen=True)
 class Grants:
-    """The limits that a device follows, as power.
+    """The power limits that past decisions granted to a device, and how such limits are delayed and rounded.
 
     Attributes:
         limit_of: returns the limit in an earlier interval, given its number.
         delay: the fraction of an interval by which the guard time delays a rise of the limit.
-        steps: the power that one step of each of the device's limits stands for.
+        steps: for each shared limit of the device, the rounding unit of shares converted to power.
     """
 
     limit_of: Callable[[int], float]
@@ -42,14 +46,16 @@ class Grants:
     steps: Vector
 
     def average(self, span: Horizon, power: float) -> Array:
-        """Return the mean power of a device that drew all it could in each period of the past."""
+        """Return the mean power in each past period of ``span``, assuming that the device drew as much as
+        its limit and its maximum ``power`` allowed.
+        """
         limits = np.minimum([self.limit_of(span.first + k) for k in range(-1, span.periods)], power)
         return np.asarray(limits[1:] - self.delay * np.maximum(np.diff(limits), 0.0))
 
 
 @dataclass(frozen=True)
 class DevicePlan:
-    """A device's problem for one horizon.
+    """A device's scheduling problem for the periods that one decision plans (the horizon).
 
     Attributes:
         device: the device as the clearing mechanism takes it.
@@ -67,7 +73,8 @@ class DevicePlan:
 def plan_device(
     own: Mapping[str, Any], horizon: Horizon, grants: Grants | None, memory: Mapping[str, Any] | None
 ) -> DevicePlan:
-    """Return a device's problem. Without ``grants``, its state is the one that the owner reported.
+    """Return a device's scheduling problem for this horizon. The device's state is estimated from its past
+    power limits (``grants``). If ``grants`` is None, the state that the owner reported is used.
 
     Args:
         own: the checked input, with the keys ``device`` and ``times``.
@@ -78,7 +85,8 @@ def plan_device(
     if kind == "heat-pump" and grants is not None:
         return _plan_heat_pump(own, horizon, grants, memory)
     if kind == "load" and grants is not None:
-        # A load cannot wait for the guard time, so it asks for a rise one period early, in whole steps.
+        # A higher limit takes effect only after a delay (the guard time). A fixed load cannot wait, so it
+        # requests each increase one period early. Requests are rounded up to the rounding unit of shares.
         longer = replace(horizon, periods=horizon.periods + 1)
         power = series(longer.sample(own["device"]["power"]), longer.periods)
         power = np.maximum(power[:-1], power[1:])
@@ -90,9 +98,10 @@ def plan_device(
 def _recall(
     own: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
 ) -> tuple[float, Horizon, dict[str, Any]]:
-    """Return the newest known value of a state, the intervals since then, and the start of the next memory.
+    """Return the newest known value of the device's state variable ``key``, the intervals that have passed
+    since then, and a partly filled record to save for the next decision.
 
-    The owner's report counts if it differs from the one that the remembered state came from.
+    The value saved in ``memory`` is used unless the owner has reported a different state since then.
     """
     report = take_fingerprint(key, own["device"][key], own["times"])
     if memory is not None and memory.get("report") == report:
@@ -100,7 +109,8 @@ def _recall(
     elif "measured" in own["times"]:
         state, elapsed = own["device"][key], math.floor(-horizon.locate(own["times"]["measured"]))
     else:
-        state, elapsed = own["device"][key], 1  # a decision is made during the interval before its own
+        # One interval passes, because a decision is made in the interval before the one it applies to.
+        state, elapsed = own["device"][key], 1
     elapsed = min(max(elapsed, 0), _LONGEST_GAP)
     past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
     return state, past, {"report": report, "number": horizon.first}
@@ -130,9 +140,11 @@ def _plan_vehicle(
     report = {"energy": energy, "shortfall": max(0.0, energy - gain * max(0.0, stay * power - lost))}
     if planned <= 0 or not energy or not power:
         return DevicePlan(_IDLE, 0.0, memory, report)
-    # If the departure lies beyond the horizon, plan the horizon's proportion of the energy.
+    # If the vehicle departs after the horizon ends, plan only part of the energy, in proportion to the part
+    # of its stay that lies within the horizon.
     due = energy * (planned / stay)
-    # Rounding a share down costs up to a step in its period, and again during the next guard time.
+    # Request a little extra power, because shares are rounded down. The vehicle loses up to one rounding unit
+    # during the period, and again at the start of the next, while a higher limit is still delayed.
     reserve = 0.0 if grants is None else (1 + delay) * max(grants.steps)
     need, use = due / gain + planned * reserve, np.eye(periods, planned, -arrive)
     if need >= (planned - (0.0 if grants is None else _LEEWAY)) * power - lost:
@@ -150,7 +162,8 @@ def _plan_vehicle(
 def _model_delayed_charging(
     use: Array, need: float, power: float, before: float, delay: float, square: float
 ) -> dict[str, Any]:
-    """Return the program of a charger whose mean powers must add up to ``need``.
+    """Return the convex program of a vehicle charger whose limit rises only after a delay (the guard
+    time). Its mean power per period, summed over all periods, must equal ``need``.
 
     Its variables are each period's limit, and the power during each guard time. The latter is at most the
     limits of that period and the previous one. ``before`` is the limit before the first period.
@@ -196,7 +209,8 @@ def _plan_heat_pump(
         start = max(unheated, min(unheated + warming * granted, high[k]))  # a thermostat stops at ``high``
     outside, low, high = sample(horizon)
     wanted = min(power, max(0.0, ((low[0] + high[0]) / 2 - cool(start, outside[0])) / warming))
-    # Widen the comfort band where the room cannot reach it, so that a cold room heats at full power.
+    # Widen the allowed temperature range in periods in which the room cannot reach it. The problem then stays
+    # feasible, and a cold room is heated at full power.
     coldest = warmest = start
     for k in range(horizon.periods):
         if low[k] > high[k]:

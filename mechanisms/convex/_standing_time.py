@@ -1,4 +1,6 @@
-"""Times and profiles that stay fixed in time while the horizon of a standing network moves."""
+"""Read absolute times and time series (profiles), and map them to the periods that a decision of a
+standing network plans. Those periods move forward with every decision.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,8 @@ def read_time(key: str, value: Any) -> float:
 
 
 def read_profile(key: str, value: Any, interval: float, *, anchored: bool) -> Any:
-    """Validate a profile that is a table, and return it as JSON data. Return other values unchanged.
+    """Validate a time series given as a table with ``start`` and ``values``, and return it as JSON data.
+    Return other values unchanged.
 
     Args:
         anchored: whether to refuse a bare list, whose entries would move with the horizon.
@@ -64,7 +67,9 @@ def _is_number(value: Any) -> bool:
 
 @dataclass(frozen=True)
 class Horizon:
-    """Consecutive intervals of a standing network, beginning with the one numbered ``first``."""
+    """A range of consecutive decision intervals of a standing network, beginning with interval number
+    ``first``. Each interval is one period of a schedule.
+    """
 
     first: int
     periods: int
@@ -76,7 +81,9 @@ class Horizon:
         return self.interval / 3600
 
     def sample(self, profile: Any) -> Any:
-        """Return a profile's value in the middle of each period. Return anything but a table unchanged."""
+        """Return the value of the time series ``profile`` in the middle of each period. If ``profile`` is
+        not a dict, return it unchanged.
+        """
         if not isinstance(profile, dict):
             return profile
         times = (self.first + np.arange(self.periods) + 0.5) * self.interval

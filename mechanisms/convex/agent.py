@@ -240,8 +240,8 @@ def _settle(
     """Compute this agent's tax by exchanging the equilibrium messages of the summary mechanism
     (``AnchoredContract``). Return the tax and the number of rounds taken.
 
-    Every equation and every side of another row is a good. Rights are measured from the endowment, and
-    unused capacity goes to a limit's members in equal parts.
+    In each period, every equality limit and every bound of the other limits counts as one good. Rights are
+    measured from the endowment, and unused capacity goes to a limit's members in equal parts.
     """
     place = yield from roles(agent, tree)
     lower, upper = task.limits.lower.ravel(), task.limits.upper.ravel()

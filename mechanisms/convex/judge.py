@@ -62,7 +62,9 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     """Return the outcome of a finished run, with its cost, constraint violation and regret."""
     outcome, results = _Outcome(run.game, run.results), run.results
     planner, status = outcome.planner, outcome.first["status"]
-    if not all(result["satisfied"] for result in results.values()):  # an agent rejected the root's verdict
+    # Count the search as stalled if any agent did not accept the solution, even if the root of the spanning
+    # tree did.
+    if not all(result["satisfied"] for result in results.values()):
         status = "stalled"
     numbers = {
         "status": status,

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of a dynamic game. Each agent has a route to every agent; the solver's tables
-    are bounded.
+    """Estimate the memory use of a dynamic game. An agent's memory grows with the number of agents,
+    because it stores a route to each. The solver's tables have a fixed maximum size.
     """
     return Footprint(agent=20_000 + 80 * size.agents, message=size.degree)

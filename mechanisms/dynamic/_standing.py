@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 class GameAdapter(StandingAdapter):
-    """A player's input is its initial type. A member that only relays messages has an empty input."""
+    """The adapter that runs a dynamic game in a standing network. Each player's private input is its
+    initial type. A member that only relays messages has an empty input.
+    """
 
     private_keys = ("types",)
 

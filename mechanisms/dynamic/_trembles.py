@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.arrays import Array
 
-# After an unexpected action, observers suspect one type of the player that took it. These ratios say how
-# likely each other type is to take that action, compared with the suspected type. Each pass of the
-# equilibrium search tries one tuple of ratios.
+# When a player takes an unexpected action, the others attribute it mainly to one of that player's types.
+# These ratios say how likely each remaining type is to take the action, relative to that main type. Each pass
+# of the equilibrium search tries one tuple of ratios.
 _RATIOS = ((), (0.0,), (0.0, 0.1, 0.3, 0.6))
 _FINE = (np.arange(1, 128) / 128.0) ** 2
 

@@ -24,7 +24,7 @@ MOST_BYTES = 900_000
 # A belief within this distance of a grid point counts as that point.
 ON = 1e-9
 
-Beliefs = tuple[tuple[float, ...], ...]  # the distribution of each agent's type
+Beliefs = tuple[tuple[float, ...], ...]  # One probability distribution over types per agent.
 # For each player, the extra beliefs at which the game is solved, in addition to the evenly spaced grid
 # points.
 More = tuple[tuple[float, ...], ...]

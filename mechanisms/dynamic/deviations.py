@@ -25,7 +25,7 @@ class DynamicGameDeviations(DeviationModel):
     strategies: Mapping[str, type[Any]] = STRATEGIES
 
     def stopping(self, rules: Rules) -> Rules:
-        """Keep the stopping rule: deviations do not change the number of stages."""
+        """Return the stopping settings unchanged, because deviations do not change the number of stages."""
         return dict(rules["stopping"])
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:

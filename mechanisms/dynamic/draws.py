@@ -1,4 +1,6 @@
-"""Sample actions and types from an agent's secret seed alone, so that a run can be replayed."""
+"""Sample an agent's actions and types. Its secret seed is the only source of randomness, so that a run can
+be replayed.
+"""
 
 from __future__ import annotations
 

@@ -123,7 +123,9 @@ class BeliefGrid:
         return int(np.prod(self.shape))
 
     def bytes(self, actions: Sequence[int]) -> int:
-        """Return the size in bytes of a policy table on this grid, given each agent's number of actions."""
+        """Return the size in bytes of one stage's strategies and payoffs on this grid, given each agent's
+        number of actions.
+        """
         types = [axis.points.shape[1] for axis in self.axes]
         probabilities = sum(k * a for k, a in zip(types, actions, strict=True))
         return 8 * self.size * int(sum(types) + probabilities)

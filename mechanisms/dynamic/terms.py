@@ -1,4 +1,6 @@
-"""Determine which agents play, and whether a solution is an equilibrium. Agents and the runner share this."""
+"""Determine which agents play, and whether a solution is an equilibrium. Both the agents and the runner
+use this module.
+"""
 
 from __future__ import annotations
 

@@ -23,8 +23,8 @@ def estimate_reports(spec: Scenario, size: ProblemSize) -> Footprint:
 
 
 def estimate_bayesian(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory needed to compute Bayesian taxes. Each type keeps a probability for every count of
-    the others' types.
+    """Estimate the memory needed to compute Bayesian taxes. For each type, the computation stores a
+    probability for every way to distribute the other agents among the types.
     """
     types = len(spec.environment.types)
     counts = math.comb(max(0, size.agents - 1) + types - 1, types - 1)

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 class TypesAdapter(StandingAdapter):
-    """An owner's input is its type. The possible types and the priors are public."""
+    """The adapter that runs fair sharing in a standing network. Each member's private input is its type.
+    The possible types and the priors are public.
+    """
 
     private_keys = ("values", "counts", "seed")
 
@@ -30,7 +32,9 @@ class TypesAdapter(StandingAdapter):
 
 
 class OwnTypesAdapter(CustomAdapter):
-    """A user's ``FairSharing`` mechanism, in which each member has its own public list of types."""
+    """The adapter that runs a user's ``FairSharing`` mechanism in a standing network. Each member has its
+    own public list of possible types.
+    """
 
     def check_public(self) -> None:
         types = self.spec.mechanism.types

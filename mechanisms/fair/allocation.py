@@ -142,7 +142,7 @@ def _price(excess: Callable[[float], float], dearest: float, enough: float) -> f
             high, above = price, found
             below *= 0.5 if last < 0 else 1.0
             last = -1
-    return high  # the end of the bracket at which demand does not exceed supply
+    return high  # Return the upper end of the price interval, where demand does not exceed supply.
 
 
 def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:

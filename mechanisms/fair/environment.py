@@ -1,4 +1,6 @@
-"""The environment ``types``, in which each agent has one of a few publicly known valuations."""
+"""The environment ``types``, in which each agent's valuation is private but comes from a short public
+list.
+"""
 
 from __future__ import annotations
 

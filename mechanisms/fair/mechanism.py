@@ -127,7 +127,9 @@ class Fair(FairSharingMechanism):
 
 
 class Bayesian(FairSharingMechanism):
-    """Fair sharing in which truthful reporting is optimal in expectation, which allows balanced taxes."""
+    """Fair sharing in which truthful reporting is optimal in expectation, rather than dominant. This
+    weaker guarantee allows taxes that sum to zero.
+    """
 
     name = "fair-bayesian"
     section: ClassVar[type[Section]] = sections.BayesianMechanism

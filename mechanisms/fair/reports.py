@@ -24,7 +24,9 @@ GRAIN = 1e6
 
 
 class BrokenSeal(AgentError):
-    """An agent did not reveal a valid type matching its commitment. The message names the agent and fault."""
+    """An agent did not reveal a valid type matching its commitment. The error message names the agent and
+    says what was wrong.
+    """
 
 
 class Disagreement(AgentError):

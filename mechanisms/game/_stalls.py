@@ -32,8 +32,8 @@ def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> 
     if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
         return None
     # Allow ten extra rounds per hop of the network's diameter, for two reasons. The agents need time to agree
-    # to stop. Also, on a tree, the residual can be 2^diameter times the error in the proof's norm, and a
-    # round may only halve it.
+    # to stop. Also, on a tree, the residual can be 2^diameter times larger than the error that the
+    # convergence proof bounds, and each round may remove only a factor of 2.
     gap = 1.0 - max(bound, 0.5)
     rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
     match rules["learning"]:

@@ -19,8 +19,8 @@ _MANY_GOODS = 64
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Return the problem size, including the utilities' parameters. Every bundled kind of utility has at
-    least two for each good.
+    """Return the problem size, including the utilities' parameters. Every built-in utility family has at
+    least two parameters per good.
     """
     listed = spec.utilities.family not in ("quadratic", "quadratic-form", "log-cosh")
     return size if listed else replace(size, numbers=2 * size.agents * spec.environment.goods)
@@ -33,7 +33,8 @@ def estimate_tables(spec: Scenario, size: ProblemSize) -> Footprint:
     agents, goods = size.agents, spec.environment.goods
     table, reply = 8 * (agents + 1) * goods, _estimate_reply(spec, size)
     advice = 'mechanism.name = "summary" sends and stores only sums of demands'
-    if agents <= 7 or reply > table:  # the summary mechanism would send as much
+    # Do not suggest the summary mechanism if its messages would be just as large.
+    if agents <= 7 or reply > table:
         advice = "split the goods among several runs"
     return Footprint(
         agent=160 * agents + 10 * table,
@@ -59,7 +60,9 @@ def estimate_summary(spec: Scenario, size: ProblemSize) -> Footprint:
 
 
 def _estimate_reply(spec: Scenario, size: ProblemSize) -> int:
-    """Return the bytes of a reply to candidate prices if the agents are known to search, and otherwise 0."""
+    """Return the size in bytes of an agent's reply to a batch of candidate prices. Return 0 if there are
+    few goods, or if the run is not known to use the price search.
+    """
     if not size.private or spec.environment.goods < _MANY_GOODS:
         return 0
     from vicinal.mechanisms.goods._scales import search_reason

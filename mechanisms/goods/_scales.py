@@ -99,7 +99,7 @@ def contribute(utility: Utility) -> Numbers:
 
 
 def _magnitudes(utility: Utility) -> Matrix:
-    """Return the sizes of a utility's slopes, curvatures and bounds, with shape (6, goods)."""
+    """Return the absolute values of a utility's slopes, curvatures and bounds, with shape (6, goods)."""
     low, high = bounds_of(utility)
     smallest = np.clip(0.0, low, high)
     flattest, steepest = utility.curvature

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The thesis' fixed
-# constants assume curvatures near 1 in the scenario's units, so they are the default only if eta is at most
-# this value.
+# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The fixed mechanism
+# constants from Sinha's thesis assume curvatures near 1 in the scenario's units. Agents therefore use those
+# constants by default only if eta is at most this value.
 INFORMATIVE_ETA = 1000.0
 
 

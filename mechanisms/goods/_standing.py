@@ -35,7 +35,9 @@ _BOUNDS = ("floor", "ceiling")
 
 
 class GoodsAdapter(StandingAdapter):
-    """An owner's input is its utility, with an optional floor and ceiling."""
+    """The adapter that runs the goods mechanisms in a standing network. Each member's private input is its
+    utility, with an optional floor and ceiling on its share.
+    """
 
     common_keys = _BOUNDS
 
@@ -64,7 +66,8 @@ class GoodsAdapter(StandingAdapter):
         if not hasattr(section, "capacities") or not hasattr(self.spec.mechanism, "solver"):
             return super().list_capacities()
         names = section.names or [f"good-{k}" for k in range(section.goods)]
-        return dict(zip(names, section.capacities, strict=False))  # ``build`` reports unequal lengths
+        # If the numbers of names and capacities differ, ``build`` reports the error.
+        return dict(zip(names, section.capacities, strict=False))
 
     def check_fallback(self, member: str, share: Vector) -> None:
         floor = self._read_bounds(member, {})["floor"]
@@ -87,8 +90,9 @@ class GoodsAdapter(StandingAdapter):
             if np.greater(bounds["floor"], fallback).any():
                 expected = f"at most the fallback share, {shown(fallback)}"
                 raise invalid("floor", f"got {shown(bounds['floor'])}", expected)
-            # The price search cannot separate constant marginal values such as 0.3 and 0.1 + 0.2, so they
-            # must tie exactly for the verdict to accept the shares.
+            # Round the slopes of linear utilities to 12 digits, so that near ties such as 0.3 and 0.1 + 0.2
+            # become exact. The price search cannot tell such slopes apart, so its shares could otherwise fail
+            # the accuracy check.
             for k, theta in enumerate(own.get("theta", ())):
                 if theta == 0.0:
                     own["sigma"][k] = float(f"{own['sigma'][k]:.12g}")
@@ -116,7 +120,9 @@ class GoodsAdapter(StandingAdapter):
         return draw_utilities(section, public, [member], 0)[member]
 
     def _read_bounds(self, member: str, values: Mapping[str, Any]) -> dict[str, list[float]]:
-        """Return a member's floor and ceiling. Its input can narrow the public ones, but not widen them."""
+        """Return the floor and ceiling on a member's share. The member's private input can tighten the
+        public bounds, but not loosen them.
+        """
         section, bounds = self.spec.environment, {}
         for key, narrower in zip(_BOUNDS, (np.max, np.min), strict=True):
             public = (getattr(section, f"{key}s", None) or {}).get(member, getattr(section, key, None))
@@ -140,14 +146,17 @@ class GoodsAdapter(StandingAdapter):
 
 
 class _GoodsBid(Bid):
-    """A decision that divides the participants' fallback shares of each good."""
+    """One member's part in a decision that pools the participants' fallback shares of each good and
+    reallocates them. A fallback share is what a member may use without a decision.
+    """
 
     def __init__(self, rules: Rules, private: PrivateInput, occasion: Occasion, step: float) -> None:
         self._rules, self._private, self._occasion, self._step = rules, private, occasion, step
         self._utility = utility = utilities.build(private)
         self._low, self._high = bounds_of(utility)
         self._linear, self._slope = utility.curvature[0] == 0.0, utility.gradient(self._low)
-        # The demand at price 0 may be infinite. Any amount above the capacity shows that the good is scarce.
+        # The demand at price 0 may be infinite, so cap it just above the capacity. That is enough to show
+        # that the good is scarce.
         self._wanted = np.minimum(utility.demand(np.zeros(utility.goods)), np.add(rules["capacities"], step))
         # The largest change of demand per unit of price, leaving out the jumps of linear utilities.
         self._response = 1.0 / np.where(self._linear, np.inf, utility.curvature[0])
@@ -213,14 +222,18 @@ class _GoodsBid(Bid):
         return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)
 
     def _measure(self, share: Array, price: Array) -> tuple[Array, Array]:
-        """Return the demand at this price that is nearest to the share, and a bound on their distance."""
+        """Return the member's demand at ``price``, and an upper bound on its distance from ``share``. If
+        several demands are optimal, choose the one nearest to ``share``.
+        """
         utility = self._utility
         demand = np.where(self._linear & (price == self._slope), share, utility.demand(price))
-        # No optimal share exceeds the capacity, so this ceiling does not change the optimum.
+        # Cap the demand just above the capacity. This does not change the optimum, because no optimal share
+        # exceeds the capacity.
         high = np.minimum(self._high, np.add(self._rules["capacities"], self._step))
         demand = np.minimum(demand, high)
-        # A computed demand is off by at most the error of its first-order condition over the curvature. That
-        # error enters the bound twice: in the distance and in the total demand.
+        # The error of a computed demand is at most the residual of its first-order condition divided by the
+        # utility's curvature. Count that error twice, because it affects both this member's distance from its
+        # share and the total demand of all members.
         rounding = 4 * sys.float_info.epsilon
         surplus, noise = utility.gradient(demand) - price, rounding * price
         slopes = np.array([surplus + noise, surplus - noise])

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# The stopping threshold depends on the factor by which the error shrinks per round. This factor is assumed
-# when convergence is not proved.
+# The factor by which the error is assumed to shrink per round when convergence is not proved. The stopping
+# threshold is computed from it.
 SUPPOSED = 0.99
 # A placeholder for runs of the price search, which needs no contraction bound and chooses its own parameters.
 _NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)

@@ -101,7 +101,8 @@ class PrivateGoodsEnvironment(Environment):
         """Return each agent's utility for its allocation."""
         from vicinal.mechanisms.goods._quadratic import QuadraticProblem
 
-        # A subclass may define other values, or be used with other rules.
+        # Use the vectorised formula for quadratic utilities only if no subclass overrides ``value`` and the
+        # rules are those of a goods mechanism.
         usual = type(self).value is PrivateGoodsEnvironment.value and game.rules.keys() & {
             "capacities",
             "features",

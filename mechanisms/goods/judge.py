@@ -1,4 +1,4 @@
-"""Comparison of a finished run over private or public goods with the planner's optimum."""
+"""Compare the result of a private-goods or public-goods run with the centrally computed optimum."""
 
 from __future__ import annotations
 
@@ -213,8 +213,8 @@ def _certificate(found: Result) -> Iterator[Check]:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
-        # The contraction bound is a prediction made before the run, so display it without a verdict. `vicinal
-        # check` tests it against the recorded residuals.
+        # The contraction bound is a prediction made before the run, so display it without a pass or fail
+        # mark. `vicinal check` tests it against the recorded residuals.
         yield shown(CONTRACTION, bound, f"bound on the factor per round, {found.norm}", group=group)
     else:
         yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)

@@ -60,10 +60,12 @@ class GoodsMechanism(Mechanism):
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
     diagnostics = frozenset({"residual", "play_rounds", "stopped"})
     takes_learning = True
+    # The import paths are empty because ``vicinal.interface.registry`` finds these protocols by the
+    # mechanism's name.
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "",
         "free": "",
-    }  # ``vicinal.interface.registry`` looks these protocols up by mechanism name
+    }
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the solver, learning dynamics or stopping settings are inconsistent."""

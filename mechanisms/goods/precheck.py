@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 
-# The maximum number of agents for which the contraction bound is computed just for display. Larger networks
-# would take seconds.
+# If the settings already guarantee convergence, the contraction bound is needed only for display. It is then
+# computed for at most this many agents, because larger networks would take seconds.
 CERTIFIED = 200
 
 
@@ -116,7 +116,8 @@ def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
     return Precheck(facts=facts, kept={"spectral_radius": radius}, doubt=doubt)
 
 
-# The spectral radius is computed only for matrices with at most this many rows, which take a few seconds.
+# The spectral radius is computed only for matrices with at most this many rows. At this size the computation
+# takes a few seconds.
 LARGEST = 1500
 
 

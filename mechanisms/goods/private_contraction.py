@@ -81,7 +81,9 @@ class Condition(Protocol):
         """
 
     def tuned_delta(self, agents: int, high: float) -> float:
-        """Return a small price scale at which the dynamics contract for every curvature <= high."""
+        """Return a small price scale delta at which best response is a contraction for every curvature up
+        to ``high``.
+        """
 
     def best_eps(self, routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
         """Find the damping factor xi that gives this agent its best contraction bound, and return eps = 1 -

@@ -88,7 +88,9 @@ class Room:
 
 
 def wanted(*, quick: bool) -> list[tuple[str, Rules, int, int, float]]:
-    """Return (mechanism, rules, agents, number of high types, eps) for every run."""
+    """List the runs that the figures need, each as (mechanism, rules, number of agents, number of
+    high-type agents, fairness parameter eps).
+    """
     steps = 8 if quick else 19
     found: list[tuple[str, Rules, int, int, float]] = [("clarke", GRID, HOUSEHOLDS, LIKELY, 0.0)]
     for high in HIGHS:

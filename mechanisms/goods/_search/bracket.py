@@ -34,7 +34,7 @@ _SMALLEST, _LARGEST = 2.0**-70, 2.0**60
 
 class _Point(NamedTuple):
     position: float
-    total: Vector  # the sum of all agents' replies at this point, shape (ROWS,)
+    total: Vector  # The sum of all agents' replies at this point, with shape (ROWS,).
     # This agent's demand or marginal value at this point, encoded as ``ROWS`` numbers. When the search runs
     # centrally, the array has one column per agent.
     own: Matrix

@@ -65,7 +65,7 @@ def sum_by_tree(tree: ConvergecastResult, own: Matrix) -> Generator[Say, Heard, 
     def accepts(senders: tuple[AgentId, ...], body: Any, src: AgentId) -> bool:
         return _has_shape(body, (own.size,)) or (body is None and src not in senders)
 
-    # The rounds in which this agent sends to its parent and to its children.
+    # This agent sends to its parent in round ``up``, and to its children in round ``down``.
     up, down = tree.depth - tree.hops, tree.depth + tree.hops
     parent = () if tree.parent is None else (tree.parent,)
     total = own.ravel()

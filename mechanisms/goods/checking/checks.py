@@ -328,7 +328,7 @@ class _Case:
         return ends
 
     def balance(self) -> Check:
-        """Check that taxes sum to zero, as they must at the Nash message (strong budget balance)."""
+        """Check that taxes sum to zero, as they must in the Nash equilibrium (strong budget balance)."""
         worst, told = 0.0, 0.0
         for taxes in self._ends("tax"):
             total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
