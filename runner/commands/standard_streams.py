@@ -80,7 +80,8 @@ class _Stream:
             try:
                 return self._stream.write(text)
             except UnicodeEncodeError as error:
-                # Prefer the stream's encoding, because the error calls every Windows code page "charmap".
+                # Take the encoding from the stream if possible. UnicodeEncodeError reports every Windows code
+                # page as "charmap", which does not identify it.
                 self._stream.write(plain(text, self._stream.encoding or error.encoding))
                 return len(text)
         except OSError as error:

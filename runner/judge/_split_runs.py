@@ -1,4 +1,4 @@
-"""Split a recorded run by connected component, and merge the components' verdicts."""
+"""Split a recorded run by connected component, and merge the results of the components' checks."""
 
 from __future__ import annotations
 
@@ -60,9 +60,9 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
     """
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
-    # Find the outdated reports: those of agents that finished, after which a neighbour restarted the
-    # computation without them. If two neighbours each consider the other absent, keep both reports. The
-    # network was then partitioned, so their restart counts (epochs) do not show which report is newer.
+    # An agent's final report is outdated if a neighbour later restarted the computation without that agent.
+    # If two neighbours each consider the other absent, keep both reports. In that case the network was
+    # partitioned, so their restart counts (epochs) do not show which report is newer.
     outdated = {
         j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
     }
@@ -145,8 +145,8 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
 def judge_components(
     evidence: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
 ) -> Iterator[Check]:
-    """Run the checks on each connected component, and yield the worst verdict of each check. If several
-    components use the same resource, also check that together they stay within its capacity.
+    """Run the checks on each connected component, and yield each check's worst result over the components.
+    If several components use the same resource, also check that together they stay within its capacity.
     """
     by_name: dict[str, list[Check]] = {}
     for component in evidence.components:

@@ -108,8 +108,8 @@ class RunStatistics:
 
     @property
     def trouble(self) -> str:
-        """Text such as "; 2 agents have no result" to append to the run's verdict; empty if all agents have a
-        result.
+        """A suffix for the run's pass/fail message, such as "; 2 agents have no result". It is empty if
+        all agents have a result.
         """
         return f"; {len(self.stranded)} agents have no result" if self.stranded else ""
 
@@ -137,7 +137,8 @@ def gather(
     if not free:
         for i, report in standing.items():
             if (report["result"] or {}).get("stopped") is not None:
-                # `vicinal record` may have been given a different scenario from the one that the agents ran.
+                # The execution modes can differ if the user gave `vicinal record` a different scenario from
+                # the one that the agents ran.
                 raise RunFailed(
                     f'agent {i} ran asynchronously, but the given scenario has synchrony.mode = "rounds"; '
                     "expected the scenario that the agents run"

@@ -1,4 +1,6 @@
-"""Read a finished run from its directory, so that it can be checked without trusting its stored verdict."""
+"""Read a finished run from its directory, so that its checks can be repeated without trusting their stored
+results.
+"""
 
 from __future__ import annotations
 

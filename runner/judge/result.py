@@ -74,7 +74,7 @@ class Result(RunStatistics):
     presentation: dict[str, Any] = field(default_factory=dict, compare=False)
 
     def __repr__(self) -> str:
-        """Return a one-line summary with the verdict."""
+        """Return a one-line summary that says whether the run passed its checks."""
         how = "passed" if self.passed else f"FAILED: {self.verdict}"
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
@@ -137,7 +137,8 @@ class Result(RunStatistics):
         its ``numbers`` dict.
         """
         names = {known.name for known in fields(cls)}
-        if not isinstance(said.get("stalled"), str | None):  # a mechanism's own metric, such as a count
+        # If "stalled" is not text, it is a mechanism's own metric, such as a count, and belongs in `numbers`.
+        if not isinstance(said.get("stalled"), str | None):
             names.remove("stalled")
         facts = {name: said.pop(name) for name in names & said.keys()}
         return cls(**facts, numbers=said)
@@ -176,7 +177,8 @@ class Result(RunStatistics):
         if name != "numbers" and not name.startswith("__") and name in self.numbers:
             return self.numbers[name]
         if isinstance(getattr(type(self), name, None), property):
-            return object.__getattribute__(self, name)  # raise the property's own AttributeError
+            # A property raised AttributeError. Evaluate it again, so that the caller sees the original error.
+            return object.__getattribute__(self, name)
         raise AttributeError(f"a result of {self.mechanism!r} has no {name!r}" if name != "numbers" else name)
 
     @property
@@ -186,7 +188,7 @@ class Result(RunStatistics):
 
     @property
     def checks(self) -> list[Check]:
-        """The run's checks with their verdicts, including informational ones that neither pass nor fail."""
+        """The results of the run's checks, including informational checks that neither pass nor fail."""
         shared = self.numbers.get("shared_capacity")
         return [*self.family.checks(self), *([judge_shared_capacity(shared)] if shared else [])]
 
@@ -299,7 +301,9 @@ def judge(
 
 
 def _find_stall(reports: Sequence[Mapping[str, Any]]) -> str | None:
-    """Return the first explanation of a stall, which is a non-empty text under the key ``stalled``."""
+    """Return the first explanation of why the run stalled. An explanation is a non-empty string stored
+    under the key ``stalled``.
+    """
     return next((text for report in reports if isinstance(text := report.get("stalled"), str) and text), None)
 
 

@@ -122,7 +122,7 @@ class Chaos:
         self._hosts: Processes | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped: dict[int, int] = {}  # process id -> number of active pauses
-        self._back_at: dict[int, float] = {}  # index of a killed process -> its earliest restart time
+        self._back_at: dict[int, float] = {}  # The earliest restart time of each killed process, by index.
         # For each killed process, this lists the agents that must lose their saved state before it restarts.
         self._to_forget: dict[int, set[str]] = {}
         self._broker_back_at = 0.0
@@ -201,8 +201,8 @@ class Chaos:
     # -- hooks for restarting killed processes ---------------------------------------------------------
 
     async def before_revival(self, host: int) -> None:
-        """Wait until a killed agent process is due to restart. If a state-loss (``amnesia``) fault hit any of
-        its agents, then delete their saved state.
+        """Wait until a killed agent process is due to restart. Then delete the saved state of those of its
+        agents that a state-loss (``amnesia``) fault has hit.
         """
         for agent in await self.revival(host):
             # Delete the agent's saved state in a thread, because the directory may be large.

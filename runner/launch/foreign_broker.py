@@ -44,8 +44,9 @@ async def probe(
         BrokerError: if the broker cannot be reached or lacks something, which the text names.
     """
     tests = BrokerProbe(address, client, f"{run}/runner/probe", PROBE_TIMEOUT)
-    # Count connections first, because Mosquitto 2.0.11 admits one more client for each that has disconnected.
-    # Use gmqtt, which needs only one file descriptor and no thread for each.
+    # Test the connection limit before any other test connects, because Mosquitto 2.0.11 admits one extra
+    # client for every client that has disconnected. Use the gmqtt library, which needs only one file
+    # descriptor per connection and no threads.
     accepted = await replace(tests, client="gmqtt").find_connection_limit(open_files._reserve(connections))
     if accepted is not None:
         raise BrokerError(

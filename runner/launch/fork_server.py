@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 # The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
 # threads would only compete for the cores.
 _THREADS = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
-# The maximum number of file descriptors in one message to the fork server, which reads this many at once.
+# The maximum number of file descriptors in one message to the fork server. It matches the number that the
+# server reads at once.
 _AT_ONCE = 64
 _LOOK_EVERY = 0.005
 

@@ -47,8 +47,8 @@ if TYPE_CHECKING:
 STALL_TIMEOUT = 60.0
 # Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
-# The recorder starts after the agents, so that it does not slow down their start. It waits at most this many
-# seconds, because some agents may join much later.
+# The recorder starts after the agents, so that it does not slow down their start. Its start is delayed by at
+# most this many seconds, because some agents may join much later.
 HEAD_START = 0.5
 # When the machine's load is estimated, each agent process counts as this many agents. A separate process that
 # sends heartbeats costs about as much as that many agents in a shared process.
@@ -142,7 +142,8 @@ async def run_processes(
         stack.push_async_callback(hosts.close)
         # Start the fork server in the background, so that it imports its modules while the broker starts.
         starting = asyncio.create_task(hosts.start(), name="hosts")
-        stack.push_async_callback(asyncio.wait, {starting})  # start-up must finish before hosts.close runs
+        # On exit, wait until the fork server has started before hosts.close stops it.
+        stack.push_async_callback(asyncio.wait, {starting})
         address, own = await _broker(stack, settings, loaded, grants, launched, chaos, journal)
         # Save a broker login in the run directory for the live web page, but only for the embedded broker. An
         # external broker's login also allows publishing, so it must never be written to a file.

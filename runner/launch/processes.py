@@ -115,7 +115,7 @@ class Hosts:
         for writer in self._writers[1:] + self._writers[:1]:
             writer.close()
         if self._server is not None:
-            with contextlib.suppress(OSError):  # the fork server has already exited
+            with contextlib.suppress(OSError):  # The fork server may already have exited.
                 # Call shutdown(), because close() sends no EOF while a duplicate of the socket is open.
                 self._server.control.shutdown(socket.SHUT_WR)
             self._server.control.close()

@@ -29,7 +29,7 @@ class RestartStormDetector:
         self._warn, self._named = warn, set[str]()
 
     def heard(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Warn if an agent reports a flood of requests to restart the protocol and has begun to reject them.
+        """Warn if an agent has received so many requests to restart the protocol that it now rejects them.
         The warning names the neighbour that caused the most restarts.
         """
         if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
@@ -134,7 +134,8 @@ class LaunchState:
                 text = message["error"] if message["named"] else f"agent {names}: {message['error']}"
                 self.fail(RunFailed(f"{text} [{message['kind']}]"))
             case "warning" if message["kind"] not in self._warned:
-                # A broker's problem affects many agents alike, so show only the first warning of each kind.
+                # Show only the first warning of each kind, because a broker problem makes many agents send
+                # the same warning.
                 self._warned.add(message["kind"])
                 self.warn(message["text"])
             case "bye":

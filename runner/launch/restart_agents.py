@@ -69,7 +69,7 @@ class Supervisor:
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)
-        # Build the new process's configuration only after the restart. It says whether the run has finished,
-        # which may have changed while the process was down.
+        # Build the new process's configuration only after the restart. The configuration says whether the run
+        # has finished, and that may have changed while the process was down.
         self._hosts.send(host, self._start_message(host, self._lives[host]))
         back()

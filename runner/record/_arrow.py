@@ -1,4 +1,4 @@
-"""The Parquet format of a record, and the conversion between records and Arrow tables."""
+"""Define the Parquet format of a run's measurements, and convert between ``Record`` and Arrow tables."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# Column -> type, in file order. "category" is a dictionary-encoded string column.
+# The type of each Parquet column, in file order. "category" denotes a dictionary-encoded string column.
 SCHEMA: Mapping[str, str] = {
     "run": "category",
     "agent": "category",
@@ -30,9 +30,10 @@ SCHEMA: Mapping[str, str] = {
 }
 # The number of rows in a Parquet row group, which is the smallest part of a file that can be read alone.
 GROUP_ROWS = 1 << 17
-# The key under which a file's metadata stores ``Record.thinned_from``.
+# The Parquet metadata key for ``Record.thinned_from``, the round from which the measurements are downsampled.
 _THINNED_FROM = b"vicinal.thinned_from"
-# Writing is twice as fast without dictionaries for numbers and without statistics for strings and values.
+# Use Parquet's dictionary encoding only for string columns, and its column statistics only for the epoch and
+# round. This makes writing twice as fast.
 _OPTIONS = {
     "compression": "zstd",
     "use_dictionary": ["run", "agent", "name"],
@@ -58,7 +59,8 @@ def writing(path: Path) -> Iterator[Path]:
 
 
 def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = False) -> bool:
-    """Write the pieces of a record atomically to one file. Without pieces, write nothing and return False.
+    """Write a run's measurements, given in pieces, atomically to one Parquet file. If there are no pieces,
+    write nothing and return False.
 
     With ``undivided``, each piece becomes one row group, which is faster to read as a whole.
 

@@ -47,14 +47,16 @@ class Record:
     value: Vector = field(default_factory=lambda: np.empty(0))
     unreadable: tuple[str, ...] = ()
     thinned_from: int | None = None
-    # If this record is a sample of a larger one on disk, a function that reads the larger one in pieces.
+    # A function that reads all the measurements from disk, piece by piece. It is set only if this record
+    # holds just a sample of them.
     _read_pieces: Callable[[], Iterator[Record]] | None = field(default=None, repr=False, compare=False)
 
     def __len__(self) -> int:
         return self.value.size
 
     def _scan(self, epoch: int | None = None) -> Iterator[Record]:
-        """Yield all stored rounds of an epoch in ascending pieces, even if this record is only a sample.
+        """Yield all stored measurements of one attempt at the computation (epoch), in pieces ordered by
+        round. If this record is only a sample, read the full data from disk.
 
         Use this to test a property in every round. The default is the last epoch. A piece may also hold
         earlier epochs or, if ``epoch`` is given, later ones. All pieces list the same agents and names.
@@ -177,7 +179,9 @@ def select(record: Record, rows: NDArray[Any] | slice) -> Record:
 
 
 def recode(records: Iterable[Record], agents: tuple[str, ...], names: tuple[str, ...]) -> Iterator[Record]:
-    """Yield each record with the given lists of agents and measurement names, which must include its own."""
+    """Yield each record with its indices converted to refer to ``agents`` and ``names``. These must
+    include all of the record's own agents and measurement names.
+    """
     agent_index, name_index = index_of(agents), index_of(names)
     for record in records:
         agent, name = record.agent, record.name

@@ -20,7 +20,7 @@ class _Policy:
     Calls through the Python API print the file names but never ask.
     """
 
-    forbid: bool | None = None  # None if the command has no --no-code
+    forbid: bool | None = None  # whether --no-code was given; None if the command lacks that option
     ask: bool = False
     accepted: set[Path] = field(default_factory=set)
 

@@ -1,4 +1,6 @@
-"""Record a lockstep run directly into columns, with the same rows as the telemetry of a networked run."""
+"""Record the measurements of a run without a network (lockstep) directly into column arrays. The rows are
+the same as those that the telemetry of a networked run would produce.
+"""
 
 from __future__ import annotations
 
@@ -26,15 +28,19 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Indices, Matrix
 
 Names = tuple[str, ...]
-# Buffered measurements are written after this many seconds, so that the page can follow a slow run.
+# Buffered measurements are written after this many seconds, so that the web page can show the progress of a
+# slow run.
 _FLUSH_SECONDS = 5.0
-# They are also written once there are this many values, which take about 100 bytes each while being written.
+# Buffered measurements are also written once they reach this many values. Writing takes about 100 bytes of
+# memory per value.
 _FLUSH_VALUES = 500_000
 
 
 @dataclass(slots=True)
 class _Agent:
-    """A recorded agent: its id, index and recording period, and the names and round of its last values."""
+    """The recording state of one agent: its id, its index, the number of rounds between recordings, and
+    the names and round of its latest measurements.
+    """
 
     id: str
     index: int
@@ -44,7 +50,7 @@ class _Agent:
 
 
 class _Buffer:
-    """Buffered measurements that share their names, with one entry per agent and round."""
+    """A buffer with one entry per agent and round, in which all entries have the same measurement names."""
 
     def __init__(self) -> None:
         self.agents, self.rounds, self.times, self.values = array("q"), array("q"), array("d"), array("d")
@@ -73,8 +79,8 @@ class LockstepRecorder:
     Args:
         parts: agent -> its configuration.
         directory: the run directory, or None to record nothing.
-        thin: whether the record will be thinned. If so, a vectorised block is not asked for the rounds that
-            thinning would drop.
+        thin: whether the record will be thinned. If so, a vectorised implementation does not compute
+            measurements for the rounds that thinning would drop.
         warn: called if the record cannot be written. The run then continues unrecorded.
     Attributes:
         merged: the whole record, if ``close`` wrote it as one file instead of in chunks.
@@ -96,13 +102,17 @@ class LockstepRecorder:
         self._writer: ChunkWriter | None = None
         self._buffers: dict[Names, _Buffer] = {}
         self._buffered, self._flushed_at = 0, time.monotonic()
-        # The positions of the recorded agents in the arrays of a vectorised block.
+        # The indices of the recorded agents in the arrays of a vectorised implementation, which runs all
+        # agents at once.
         self._positions: Indices | None = None
-        # The names that all agents measured in the previous round, if that round was available as arrays.
+        # The measurement names that all agents shared in the previous round. This is empty unless a
+        # vectorised implementation supplied that round's measurements as arrays.
         self._shared: Names = ()
-        # The rounds and values recorded from arrays, and the round before which arrays need not be recorded.
+        # _rounds and _values count what has been recorded from a vectorised implementation. In a long run,
+        # its rounds before _skip_until are skipped, because downsampling would drop them.
         self._rounds = self._values = self._skip_until = 0
-        # The latest skipped rounds, which are recorded after all if they turn out to be the last ones.
+        # The most recent rounds that downsampling has skipped. They are kept because the final rounds must
+        # always be recorded.
         self._skipped: deque[tuple[int, _Measure]] = deque(maxlen=_thinning.TAIL)
         self._thinned_from: int | None = None
         if directory is not None and self._ids:
@@ -141,7 +151,9 @@ class LockstepRecorder:
         self._flush(last=True)
 
     def _take_messages(self, round_: int, says: Mapping[str, Say]) -> None:
-        """Record one round agent by agent. ``Telemetry.add`` defines which rounds are due."""
+        """Record one round's measurements from each agent's message. Which rounds are recorded follows the
+        same rule as in ``Telemetry.add``.
+        """
         now = time.time()
         for agent in self._agents:
             record = says[agent.id].record
@@ -161,7 +173,9 @@ class LockstepRecorder:
                 self._buffered += len(names)
 
     def _take_arrays(self, round_: int, measure: _Measure, says: Mapping[str, Say]) -> bool:
-        """Record one round of a vectorised block if all values are finite, and return whether they are."""
+        """Record one round from the arrays of a vectorised implementation, and return True. If any value
+        is not finite, record nothing and return False.
+        """
         if self._positions is None:
             self._positions = np.fromiter(map(index_of(list(says)).__getitem__, self._ids), np.intp)
         names, values = self._evaluate(measure)
@@ -171,7 +185,9 @@ class LockstepRecorder:
         if names != self._shared:
             self._end_arrays(round_)
             self._shared = names
-            if every > 1:  # whether the round is due depends on each agent's previous measurement
+            if every > 1:
+                # Handle the agents one by one, because each agent's previous measurement determines whether
+                # this round is recorded.
                 self._take_messages(round_, says)
                 return True
         if round_ % every == 0:
@@ -183,7 +199,9 @@ class LockstepRecorder:
         return True
 
     def _end_arrays(self, round_: int) -> None:
-        """Finish a sequence of vectorised rounds with equal names, which ended just before ``round_``."""
+        """Finish recording a sequence of vectorised rounds that all had the same measurement names.
+        ``round_`` is the first round after the sequence.
+        """
         if self._shared:
             self._append_skipped()
             if self._agents[0].every > 1:
@@ -192,7 +210,9 @@ class LockstepRecorder:
             self._shared, self._skip_until = (), 0
 
     def _evaluate(self, measure: _Measure) -> tuple[Names, Matrix]:
-        """Return a block's measurement names, and their values with one row per recorded agent."""
+        """Compute a vectorised implementation's measurements. Return their names, and a matrix of their
+        values with one row per recorded agent.
+        """
         columns = measure()
         return tuple(columns), np.array([c[self._positions] for c in columns.values()], np.float64).T
 

@@ -1,4 +1,4 @@
-"""Read a record's Parquet files in sorted pieces, without holding the whole record in memory.
+"""Read a run's measurements from Parquet files in sorted pieces, without holding them all in memory.
 
 Files hold rows in order of arrival, so their rounds may overlap. A first pass notes which rounds each row
 group holds. The rounds are then divided into windows with about equally many rows, and each window is read
@@ -53,7 +53,7 @@ def read_whole(files: Sequence[Path], unreadable: list[str]) -> Record:
 
 @dataclass(frozen=True, slots=True)
 class _RowGroup:
-    """The location and size of a Parquet row group, and quantiles of its rows' positions in the run."""
+    """The location and size of a Parquet row group, with quantiles of the (epoch, round) of its rows."""
 
     path: Path
     number: int
@@ -62,7 +62,8 @@ class _RowGroup:
 
 
 class SortedScan:
-    """An iterable of the sorted pieces of a record, without duplicate rows. No round is split.
+    """An iterable that reads a run's measurements in sorted pieces and removes duplicate rows. All rows of
+    a round are in the same piece.
 
     Args:
         files: the record's files, oldest first. Of duplicate rows, the newest is kept.
@@ -102,7 +103,9 @@ class SortedScan:
             yield sort_rows(concatenate(parts))
 
     def _divide(self) -> list[Position]:
-        """Return the ascending positions at which pieces start, followed by one beyond the last row."""
+        """Divide the measurements into pieces. Return the (epoch, round) at which each piece starts, in
+        ascending order, followed by the position just after the last row.
+        """
         marks = sorted((at, group.rows / _QUANTILES) for group in self._groups for at in group.quantiles)
         if not marks:
             return []

@@ -1,4 +1,4 @@
-"""Thin the record of a long run.
+"""Downsample (thin) the recorded measurements of a long run.
 
 Each epoch is kept whole until it has both ``FULL_ROUNDS`` recorded rounds and ``FULL_VALUES`` values. Later
 rounds are grouped into intervals whose length is 2 % of the round number. Each series (one measurement of one
@@ -23,24 +23,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 FULL_ROUNDS, FULL_VALUES = 256, 200_000
-# The number of trailing values kept in each series. It must cover the step with an agent's outcome and the
-# two steps that the agent may record afterwards.
+# Downsampling keeps this many values at the end of each time series. They must include the step in which an
+# agent records its outcome and the two steps that it may record afterwards.
 TAIL = 3
 
 
 def is_long(rounds: int, values: int) -> bool:
-    """Return whether thinning starts after this many recorded rounds and values."""
+    """Return whether a run with this many recorded rounds and values is long enough to be downsampled."""
     return rounds >= FULL_ROUNDS and values >= FULL_VALUES
 
 
 def next_interval(round_: int) -> int:
-    """Return the first round of the thinning interval that follows the one containing ``round_``."""
+    """Return the first round after ``round_`` at which a downsampling interval starts."""
     starts = _interval_starts()
     return int(starts[starts.searchsorted(round_, "right")])
 
 
 def thin(pieces: Iterable[Record]) -> Record:
-    """Thin a record that is given as sorted, non-empty pieces of whole rounds."""
+    """Downsample a run's measurements. The pieces must be sorted, non-empty and hold whole rounds."""
     epochs: dict[int, _EpochThinner] = defaultdict(_EpochThinner)
     for piece in pieces:
         for start, stop in pairwise([*_run_starts(piece.epoch).tolist(), len(piece)]):
@@ -49,7 +49,7 @@ def thin(pieces: Iterable[Record]) -> Record:
 
 
 def describe(first_round: int) -> str:
-    """Return the notice that a record was thinned from the given round on."""
+    """Return a message telling the user that the measurements are downsampled from ``first_round`` on."""
     return (
         f"the record is thinned: from round {first_round:,} on, it keeps rounds about 2 % apart and the last "
         "ones; set record.every = 1 to keep all"
@@ -57,7 +57,7 @@ def describe(first_round: int) -> str:
 
 
 class _EpochThinner:
-    """The rows that thinning keeps from one epoch of a record."""
+    """A downsampler for the measurements of one attempt at the computation (epoch)."""
 
     def __init__(self) -> None:
         self._head: list[Record] = []  # the rows before thinning starts
@@ -66,7 +66,7 @@ class _EpochThinner:
         self._rounds = self._values = 0
 
     def add(self, piece: Record) -> None:
-        """Process the next sorted rounds."""
+        """Downsample the next piece of measurements, which must be sorted by round."""
         starts = _run_starts(piece.round)
         whole = max(FULL_ROUNDS - self._rounds, int(starts.searchsorted(FULL_VALUES - self._values)))
         self._rounds += len(starts)

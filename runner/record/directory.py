@@ -76,7 +76,7 @@ def describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[s
 def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[str, Any]) -> None:
     text = loaded.text
     if loaded.spec.broker.url is not None and (password := urlsplit(loaded.spec.broker.url).password):
-        text = text.replace(f":{password}@", ":***@")  # run directories get shared, so mask the password
+        text = text.replace(f":{password}@", ":***@")  # Mask the password, as run directories get shared.
     # Scenario text that starts with a brace must be JSON, because TOML never starts with one.
     name = "scenario.json" if text.lstrip().startswith("{") else "scenario.toml"
     (directory / name).write_text(text, encoding="utf-8", newline="")
@@ -143,7 +143,9 @@ def traced(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
     try:
         yield
     except UserError:
-        shutil.rmtree(directory)  # nothing ran, and the corrected command must be able to reuse the path
+        # Nothing has run yet. Remove the directory, so that the user can reuse its path after correcting the
+        # command.
+        shutil.rmtree(directory)
         raise
     except BaseException as error:
         why = str(error) or type(error).__name__

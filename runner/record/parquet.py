@@ -43,7 +43,8 @@ __all__ = [
 PART_ROWS = 50_000
 # The approximate number of rows that are sorted in memory at a time, at about 200 bytes per row.
 MERGE_ROWS = 300_000
-# Records with more rows than this are sampled for judging, figures and the page.
+# If a run has more rows of measurements than this, only a sample is loaded for evaluation, figures and the
+# web page.
 _SAMPLE_ABOVE = 1_000_000
 
 # A dictionary-encoded string column: the distinct strings, and each row's index into them.
@@ -114,7 +115,9 @@ class ChunkWriter:
         return path
 
     def _write_merged(self, record: Record) -> None:
-        """Write a run's whole, sorted record as ``telemetry.parquet``, which saves merging it later."""
+        """Write all of a run's sorted measurements directly to ``telemetry.parquet``, so that no files
+        need to be merged later.
+        """
         write_pieces([record], self._folder.with_suffix(".parquet"), undivided=True)
         if not any(self._folder.iterdir()):
             self._folder.rmdir()
@@ -146,7 +149,9 @@ def read_files(files: Sequence[Path]) -> Record:
 
 
 def _read_sample(run_dir: Path) -> Record:
-    """Read a run's measurements like ``read``, but thin a large record in memory. The files do not change."""
+    """Read a run's measurements like ``read``, but downsample them if there are many. The files do not
+    change.
+    """
     files = _files(run_dir)
     if count_rows(files) <= _SAMPLE_ABOVE:
         return read_files(files)

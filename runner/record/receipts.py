@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.runner.record.batch import Batch
 
 # The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of recorded rounds received). The
-# epoch identifies the attempt at the computation. The origin identifies the start of the agent's process that
+# epoch identifies the attempt at the computation. The origin says which incarnation of the agent's process
 # began numbering those rounds.
 Mark = tuple[str, int, int, int]
 

@@ -49,7 +49,7 @@ from vicinal.runner.record.receipts import AcknowledgedRows, Mark
 if TYPE_CHECKING:
     from vicinal.node.process.connection import MakeTransport
 
-REPORT_EVERY = 0.5  # seconds
+REPORT_EVERY = 0.5  # Minimum seconds between two progress reports.
 # Seconds between two writes to disk. A killed recorder loses at most this many seconds of data.
 FLUSH_EVERY = 1.0
 # The maximum number of measured values to buffer (80 MB) when the disk is slower than the network. Further

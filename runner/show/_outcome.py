@@ -43,8 +43,8 @@ def get_table(result: Result) -> OutcomeTable:
 
 
 def counts_decisions(result: Result) -> bool:
-    """Return whether ``result.play_rounds`` counts the repeated decisions behind a lottery. Each of those
-    takes several rounds of messages.
+    """Return whether ``result.play_rounds`` counts decisions instead of rounds of messages. This is the
+    case if the outcome is a lottery formed from repeated decisions, each of which takes several rounds.
     """
     return any(column["kind"] == "lottery" for column in result.presentation.get("layout", ()))
 

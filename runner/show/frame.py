@@ -71,8 +71,9 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
     nodes = {table.labels.get(i, i): node for i, node in result.nodes.items()}
     for column in table.named:
         if column.kind == "choice" and column.name in partners and nodes:
-            # Give partners as the graph's nodes, like the column `agent`, so that the two can be joined. A
-            # column has one type, so "(unmatched)" becomes None unless the nodes are strings.
+            # Identify each agent's partner in a matching by its graph node, as the column `agent` does, so
+            # that the two columns can be joined. All values in a column must have the same type, so
+            # "(unmatched)" becomes None unless the nodes are strings.
             alone = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
             columns[column.name] = {i: nodes.get(name, alone) for i, name in column.entries[""].items()}
             continue

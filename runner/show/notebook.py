@@ -17,7 +17,9 @@ _SIGNS = {None: "", True: "✓", False: "✗"}
 
 
 def html_of(result: Result) -> str:
-    """Render the verdict, the outcome of at most ``AGENT_LIMIT`` agents and the checks as escaped HTML."""
+    """Render a result as escaped HTML. It shows whether the run passed, the outcome for at most
+    ``AGENT_LIMIT`` agents, and the checks.
+    """
     verdict = "Passed." if result.passed else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]

@@ -31,7 +31,7 @@ _PHASE_OF_KIND = {
 }
 # Limit the redraw rate: a redraw takes about a millisecond, and longer with many agents.
 REDRAWS = 10  # per second
-AGENT_COST = 2e-6  # redraw time per agent, in seconds
+AGENT_COST = 2e-6  # The redraw time per agent, in seconds.
 # The displayed speed, in rounds per second, is averaged over this many seconds.
 PACE_OVER = 2.0
 # Minimum seconds between lines about agents suspected to be down, when the output is not a terminal.
@@ -304,8 +304,8 @@ class Progress:
 
 
 def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Return, for each flagged agent, the neighbours that flagged it (as down, for example). ``by_agent`` is
-    the inverse mapping.
+    """Map each agent to the neighbours that reported a problem with it, for example that it is down.
+    ``by_agent`` maps each reporting agent to the agents that it reported.
     """
     named: dict[str, list[str]] = {}
     for agent, others in by_agent.items():

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 AGENT_LIMIT = 40
-NARROWEST = 60  # the smallest console width used for the table, in characters
+NARROWEST = 60  # The smallest console width used for the table, in characters.
 # The result table omits a mean message size below this many bytes. The header of an encoded message alone is
 # longer, so such a mean would be misleading.
 SHORTEST = 40

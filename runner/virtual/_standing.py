@@ -1,4 +1,7 @@
-"""A standing network in virtual time: real members and ledgers, and a simulated broker and devices."""
+"""Simulate a standing network, whose agents (members) run continuously and decide an allocation in every
+interval. The members and their logs of decisions (ledgers) use the real code. The clock, the broker and
+the devices that the members control are simulated.
+"""
 
 from __future__ import annotations
 
@@ -32,10 +35,11 @@ _TIMER_MARGIN = 1e-6
 
 @dataclass(slots=True)
 class Site:
-    """One owner's equipment, which outlasts the member's process. Change the attributes to inject faults.
+    """The simulated equipment of one agent's owner, such as the device and the disk. It persists across
+    restarts of the agent's process. Change the attributes to inject faults.
 
     Attributes:
-        config, pool: the owner's copy of the terms, and the mechanism with the owner's base input.
+        config, pool: the owner's copy of the network file, and the mechanism with the owner's base input.
         member, client: the running process and its connection, or None while it is down.
         skew: seconds by which the clocks of both the member and the device are ahead.
         jump: further seconds by which the member's clock alone is ahead.
@@ -58,13 +62,14 @@ class Site:
 
 
 class VirtualStandingNetwork:
-    """A deterministic simulation of a standing network. Use it as a context manager to close the ledgers.
+    """A deterministic simulation of agents (members) that decide an allocation in every interval. Use it
+    as a context manager, so that the members' logs of decisions (ledgers) are closed.
 
     Members skip the decision that is under way when they start. For decision k to be the first with a
     result, start between ``(k - 2) * interval`` and ``(k - 1) * interval``.
 
     Args:
-        config: the public terms.
+        config: the network's public configuration.
         pools: the mechanism and base input of each member to start.
         start: the Unix time at which the simulation begins.
         seed: the seed for delays and for the members' secrets.
@@ -107,12 +112,12 @@ class VirtualStandingNetwork:
 
     @property
     def now(self) -> float:
-        """The true Unix time."""
+        """The simulated Unix time, without any member's clock error."""
         return self._start + self.broker.now
 
     @property
     def load(self) -> Vector:
-        """The current sum of the devices' limits, for each resource."""
+        """The total amount of each resource that the devices are currently allowed to use."""
         limits = [site.device.limit for site in self.sites.values() if site.device.limit]
         return tuple(math.fsum(limit[index] for limit in limits) for index in range(self.config.size))
 
@@ -127,11 +132,13 @@ class VirtualStandingNetwork:
         self.broker.run(lambda: bool(reached), math.inf)
 
     def run(self, intervals: float) -> None:
-        """Simulate this many intervals."""
+        """Advance the simulation by this many decision intervals."""
         self.run_until(self.now + intervals * self.config.interval)
 
     def add(self, name: str, config: NetworkConfig, pool: Pool, skew: float = 0.0) -> None:
-        """Set up an owner's equipment and start its member. Its neighbours must ``reload`` to admit it."""
+        """Create a new member with its device and ledger, and start it. Its neighbours admit it only after
+        ``reload`` has been called for them.
+        """
         path = None
         if self._folder is not None:
             path = self._folder / name / "ledger.sqlite"
@@ -143,7 +150,9 @@ class VirtualStandingNetwork:
         self.restart(name)
 
     def crash(self, name: str) -> None:
-        """End a member's process without warning, if it is running. Its device keeps its schedule."""
+        """Kill a member's process, if it is running. The member's device keeps following the last schedule
+        that it received.
+        """
         site = self.sites[name]
         if site.client is not None:
             site.client.abort()
@@ -174,7 +183,9 @@ class VirtualStandingNetwork:
         return first
 
     def reload(self, name: str, config: NetworkConfig, pool: Pool | None = None) -> None:
-        """Give an owner a new network file. A member that is down reads it when it restarts."""
+        """Give a member a new network configuration. If the member is down, it applies the configuration
+        when it restarts.
+        """
         site = self.sites[name]
         if site.member is not None and site.client is not None:
             site.member.reload(config, pool)
@@ -182,7 +193,7 @@ class VirtualStandingNetwork:
         site.config, site.pool = config, pool or site.pool
 
     def _call(self, site: Site, method: Callable[..., Any], *arguments: Any) -> Any:
-        """Call a method of the site's member if it is running, and update its timer."""
+        """Call a method of the agent ``site.member`` if that agent is running, then reschedule its timer."""
         result = None if site.member is None else method(site.member, *arguments)
         self._set_timer(site)
         return result

@@ -1,4 +1,4 @@
-"""A simulated device that follows a member's schedules."""
+"""A simulated device, such as a charger, that follows the schedules of usage limits sent by its agent."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class VirtualDevice:
-    """A device that follows its newest schedule, whether or not its member is running.
+    """A device that follows the newest schedule of usage limits from its agent, even while the agent is down.
 
     Args:
         broker: the virtual network, for its timers.
@@ -35,14 +35,18 @@ class VirtualDevice:
         self._timer = 0
 
     def receive(self, schedule: Schedule) -> str:
-        """Adopt a schedule unless it is outdated. Return the id to acknowledge."""
+        """Adopt a schedule if it is newer than the current one. Return the id of the schedule now in
+        force, which serves as the acknowledgement.
+        """
         if self.schedule is None or schedule.revision > self.schedule.revision:
             self.schedule = schedule
             self.check_clock()
         return self.schedule.id
 
     def check_clock(self) -> None:
-        """Apply the current limit and replace the timer. Call this after changing the device's clock."""
+        """Apply the usage limit that the schedule sets for the current time, and reset the timer for the
+        next change. Call this after changing the device's clock.
+        """
         self._timer += 1
         self._follow(self._timer, self._clock())
 

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 # Progress is reported every REPORT_EVERY seconds. To keep a slow display from delaying the run, the interval
 # is at least REPORT_SHARE times the duration of the last update.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
-# Not used: the record is written by size and age. The name remains for programs that import it.
+# This constant is unused, and remains only for programs that import it. Buffered measurements are written
+# when they reach a certain size or age.
 FLUSH_EVERY = 256
 
 _log = logging.getLogger("vicinal")

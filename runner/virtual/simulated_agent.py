@@ -156,7 +156,7 @@ class Incarnation:
 
     def _woken(self, at: float) -> None:
         if at != self._wakes_at:
-            return  # an earlier timer has replaced this one
+            return  # this wake-up was superseded by one with an earlier deadline
         self._wakes_at = math.inf
         if self.alive and self.missed is None:
             self.tick(self._world.network.now)

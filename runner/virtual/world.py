@@ -210,7 +210,9 @@ class World:
             self.stores.pop(name, None)
 
     def leave(self, name: AgentId) -> None:
-        """Make an agent leave permanently. A dead or disconnected agent leaves once it has reconnected."""
+        """Make an agent leave permanently. If the agent is down or disconnected, it leaves once it has
+        reconnected.
+        """
         life = self.lives.get(name)
         if life is None or life.client is None:
             if name not in self.lost and name not in self._to_join:

@@ -63,9 +63,10 @@ async def test_neighbours_hear_each_other_across_servers_and_strangers_do_not(gr
             await client.transport.open(WAIT)
         await b.transport.subscribe([topics.say(RUN, "a"), topics.say(RUN, "c")], WAIT)
         with pytest.raises(BrokerError):
-            # the broker refuses, because c has no link from a
+            # The broker refuses this subscription, because the graph has no link from agent a to agent c.
             await c.transport.subscribe([topics.say(RUN, "a")], WAIT)
-        # Retry, because a subscription reaches the other servers only after it is acknowledged.
+        # Publish repeatedly, because a server acknowledges a subscription before the other servers in the
+        # cluster know about it.
         while not b.received:
             a.transport.publish(topics.say(RUN, "b"), b"as b")
             a.transport.publish(topics.say(RUN, "a"), b"as a")

@@ -39,7 +39,9 @@ def scratch(tmp_path, monkeypatch):
 
 @pytest.fixture
 def heard_first(monkeypatch):
-    """Delay the start timeout until the server first prints, since fake servers in Python start slowly."""
+    """Start the broker's start-up timeout only after the server's first output, because the fake servers
+    are Python programs that start slowly.
+    """
     start = guarded.GuardedServer.start
 
     async def started(run, *command, **environment):

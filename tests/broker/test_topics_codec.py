@@ -107,7 +107,7 @@ def survives(payload: bytes) -> None:
 
 @given(st.binary(max_size=200))
 @example(b"\x91" * 100_000)  # arrays nested 100,000 levels deep
-@example(b"\xdd\xff\xff\xff\xff")  # an array header that announces four billion missing values
+@example(b"\xdd\xff\xff\xff\xff")  # a header for an array of four billion values, without the values
 @example(b"\x81\x80\x00")  # a map as a key
 @example(b"\xd4\x01\x05")  # an array of five dimensions
 @example(b"\xc7\x05\x01\x01\x00\x00\x00\x20")  # a float array with a shape but no values

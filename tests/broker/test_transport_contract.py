@@ -163,7 +163,7 @@ async def test_forbidden_subscription_brings_nothing(connect, server, snoop):
     assert set(c.received) == {(SAY_B, b"marker")}
 
 
-@pytest.mark.parametrize("server", ["nats"], indirect=True)  # Mosquitto refuses no subscription
+@pytest.mark.parametrize("server", ["nats"], indirect=True)  # Mosquitto acknowledges all subscriptions
 async def test_only_the_refused_filters_are_named(connect):
     c = await connect("c")
     with pytest.raises(NotPermitted) as error:

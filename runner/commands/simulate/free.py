@@ -51,8 +51,8 @@ class FreeWatch(Watch):
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
         self._invariant, self._unwrap = workload.invariant, workload.unwrap
-        # The check for premature stops skips these epochs (attempts at the computation). It needs the agents'
-        # convergence data, which could not be extracted from their messages.
+        # The epochs (attempts at the computation) in which convergence data could not be extracted from the
+        # agents' messages. The check for premature stops needs that data, so it skips these epochs.
         self._opaque: set[int] = set()
         # This history is used to check that no agent stopped before convergence. For each attempt at the
         # computation (epoch) and each agent, it lists one entry per step: (step number, round of the

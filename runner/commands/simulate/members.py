@@ -70,8 +70,8 @@ class MembersWatch(Watch):
         if peers != agent.peers:
             if agent.id not in self._forgot:
                 self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
-            # An agent's neighbours are normally fixed during one attempt at the computation (epoch). Accept
-            # the new list, because an agent that lost its state may rejoin with different neighbours.
+            # Record the agent's new neighbours. They may change within one attempt at the computation (epoch)
+            # only if the agent lost its state and rejoined.
             noted[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
@@ -164,7 +164,8 @@ class MembersWatch(Watch):
                 self.violate(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
             return
         if set().union(*(agent.peers for agent in agents.values())) - set(agents):
-            return  # some participants are gone, so their results cannot be checked
+            # The component's outcome cannot be checked, because some agents that computed it are gone.
+            return
         for broken in self._instance.promises(parts, {i: a.result for i, a in agents.items()}, []):
             self.violate(f"at the end, in the component of {', '.join(agents)}: {broken}")
 

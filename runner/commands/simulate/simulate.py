@@ -169,8 +169,8 @@ def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Calla
 
 
 def _few_copies(world: World, watch: Watch) -> None:
-    """Check that agents retransmitted few messages on a slow machine that lost none. Mistaking slowness for
-    loss would add to the machine's load.
+    """Check that agents rarely retransmitted in a run where the machine was slow but no message was lost.
+    Agents that mistook slowness for loss would add to the machine's load.
     """
     sent, copies = (
         sum(getattr(a.traffic, what) for a in world.agents.values()) for what in ("sent", "resent")

@@ -172,7 +172,7 @@ def _measured(result: Result) -> Row:
 
 
 def _off(result: Result) -> float | None:
-    """Return how far the run's main output, such as the allocation, is from its expected value.
+    """Return the distance between the run's main output, such as the allocation, and its expected value.
 
     The main output is the first of ``result.quantities``. A result with a ``certificate`` of its distance
     from equilibrium uses that instead. Return None if there is neither.

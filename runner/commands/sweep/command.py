@@ -126,7 +126,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _plot(arguments: argparse.Namespace) -> int:
-    """Plot a stored sweep with the options of ``vicinal plot``, whose ``--what`` selects metrics."""
+    """Plot a stored sweep for ``vicinal plot``. The option ``--what`` selects the metrics to plot."""
     from vicinal.runner.commands.sweep._python import plot_sweep
     from vicinal.runner.show.figures.command import _format, _split
 

@@ -171,8 +171,8 @@ class FinishedCells:
         before, hint = _read_manifest(manifest), ""
         if before["format"] == 1 and before["text"] == self._what.get("text"):
             before["scenario"] = self._what["scenario"]
-        # Earlier versions hashed only the modules that the scenario names, and not their imports. Accept such
-        # a sweep if the modules that it did hash are unchanged.
+        # A sweep saved by an earlier version has hashes of the Python modules that its scenario names, but
+        # not of their imports. Let it resume if the hashed modules are unchanged.
         if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
             before["modules"] = self._what["modules"]
         differs = [key for key in _COMPARED if before[key] != self._what[key]]

@@ -137,7 +137,8 @@ async def on_machines(
         if authority is not None:
             issued = authority.member([machine])
             papers = issued.certificate, issued.key, authority.certificate
-        # NATS refuses a cluster without routes, so a single machine gets an ordinary server.
+        # With only one machine, start a standalone server, because NATS refuses to run a cluster that has no
+        # routes to other servers.
         member = Member(number, places, password) if len(machines) > 1 else None
         arguments = run, [*grants, probe], machine, ports[machine][0], member, papers, restart
         placed[machine] = scheduler.place(worker, f"{run}-server-{number}", errands.serve, *arguments)

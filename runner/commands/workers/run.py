@@ -103,8 +103,8 @@ async def run_on_workers(
         stack.push_async_callback(hosts.end)
         seats = [threads[host * len(threads) // count] for host in range(count)]
         # Give the run's live web page a broker login ("observer") only if vicinal started the broker. The
-        # page's login is stored in a file, which is unsafe with an external broker: its only login also has
-        # write access.
+        # page reads its login from a file. An external broker has only one login, which also allows
+        # publishing and is therefore unsafe to store in a file.
         onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
         access_of = {name: credentials(grants[name], reached.address, reached.own) for name in onlookers}
         return await observe.observe(

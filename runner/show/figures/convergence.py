@@ -206,7 +206,7 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
     )
     for quantity in run.quantities[1:]:
         if quantity.money:
-            # Budget balance needs the taxes of all agents, and a curve needs more than one round.
+            # Plot the budget imbalance only if the taxes of all agents were recorded, in more than one round.
             if not run.partly and (balance := tax_balance(run.record)).rounds.size > 1:
                 yield DistanceCurve(balance, "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1])
         # Plot the largest error over all agents only if all were recorded. Otherwise the true maximum could

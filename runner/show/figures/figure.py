@@ -40,10 +40,10 @@ ALWAYS = ("convergence", "messages", "graph")
 MOST_RUNS = 28  # The maximum number of runs in one figure, limited by the distinguishable line styles.
 MOST_GRAPHS = 4
 MOST_PANELS = 40
-MOST_GOODS = 3  # with more goods than this, the default figure omits the per-good panels
+MOST_GOODS = 3  # With more goods than this, the default figure omits the per-good panels.
 # The maximum number of line plots in a run's default figure, if that figure has no convergence plot.
 _OVERVIEW_PANELS = 8
-_TALL, _FLAT = 4.1, 2.3  # panel heights in inches
+_TALL, _FLAT = 4.1, 2.3  # The heights of tall and flat panels, in inches.
 # _SIDE is the side length of a graph drawing, in inches. _BESIDE_BAR is the fraction of the figure's width
 # that the colour bar leaves free.
 _SIDE, _BESIDE_BAR = 5.4, 0.86

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from vicinal.runner.show.figures.series import Series
 
 FEW = len(PALETTE)  # up to this many lines are labelled individually
-MANY = 60  # more lines than this are replaced by quantile bands
+MANY = 60  # Above this many lines, quantile bands are drawn instead.
 # The quantiles drawn for more than MANY agents, with their labels.
 SPREAD = (
     (1.0, "largest"),
@@ -36,7 +36,7 @@ SPREAD = (
     (0.0, "smallest"),
 )
 _DARK, _PALE = "#08306b", "#9ecae1"
-_ALIKE = 1e-3  # lines that end closer than this fraction of the largest value share one label
+_ALIKE = 1e-3  # Lines share a label if their ends differ by less than this fraction of the largest value.
 # Use a symmetric logarithmic axis if the curves peak above this multiple of their final values.
 _OVERSHOOT = 10
 

@@ -89,8 +89,8 @@ class Run:
         """The first round after the agents' setup phase. It is detected as the first round with a recorded
         value of a plotted quantity, such as the allocation.
         """
-        # Setup ends when the first plottable quantity is recorded. For an unfinished run, the list of
-        # quantities also includes setup measurements, so use only its first entry.
+        # An unfinished run also lists measurements from the setup phase as quantities. Those would place the
+        # end of setup too early, so use only the first quantity of such a run.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))

@@ -1,4 +1,6 @@
-"""The data of the page that shows members' ledgers. It only reads files, so it cannot disturb an agent."""
+"""Supply the data for the web page that shows an agent's ledger, the log of its periodic allocation
+decisions. This module only reads files, so it cannot disturb a running agent.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +23,15 @@ if TYPE_CHECKING:
 
     from vicinal.node._standing.decision import Decision
 
-# The most intervals in one response.
+# The maximum number of decision intervals in one response to the browser.
 MOST_INTERVALS = 10_000
 _FIELDS = ("number", "start", "status", "reason", "share", "limit", "fallback", "price", "payment", "members")
 
 
 @dataclass
 class _RunningTotals:
-    """Keeps a ledger's totals up to date, reading only the entries that may have changed since the last
-    update.
+    """Running totals over an agent's log of decisions (ledger). An update reads only the entries that may
+    have changed since the previous update.
     """
 
     _final: Totals = field(default_factory=Totals)
@@ -37,8 +39,9 @@ class _RunningTotals:
     _next: int | None = None
 
     def update(self, ledger: Ledger, newest: int) -> Totals:
-        """Return the totals of all entries, given the number of the member's latest decision."""
-        # A restarted member may replace its latest entries, and an unconfirmed one may change at any time.
+        """Return the totals of all ledger entries. ``newest`` is the agent's latest decision number."""
+        # Two kinds of ledger entry are not final yet: the latest KEPT entries, which the agent may replace
+        # after a restart, and unconfirmed entries, which may change at any time.
         settled, recent = newest - KEPT, []
         if self._next is not None and self._next > settled + 1:  # the clock was set back
             self._final, self._unconfirmed, self._next = Totals(), [], None
@@ -61,7 +64,9 @@ class _RunningTotals:
 
 
 class LedgerView:
-    """The ledger of a state folder, or the ledgers of a folder of state folders, such as a study's."""
+    """A read-only view of agents' logs of decisions (ledgers). ``folder`` is either one agent's state
+    folder or a folder that contains several, such as the output of a simulation study.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -69,7 +74,8 @@ class LedgerView:
         self._lock = threading.Lock()
 
     def read(self, name: str | None, intervals: int, until: int | None, known: str) -> dict[str, Any] | None:
-        """Return what the page shows, or None if it has not changed. Any thread may call this.
+        """Return the ledger data for the web page, or None if it has not changed since the version
+        ``known``. This method is thread-safe.
 
         Args:
             name: the name of a state folder; None selects the first.
@@ -87,7 +93,8 @@ class LedgerView:
         try:
             with self._lock, Ledger.read(file) as ledger:
                 found = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
-                # Any change of an older entry is a late outcome, which also changes the totals.
+                # The version need not hash older ledger entries. They change only when a decision's outcome
+                # arrives late, and that also changes the totals, which are hashed.
                 version = take_fingerprint(found, intervals)
                 if version == known:
                     return None
@@ -101,13 +108,15 @@ class LedgerView:
 
     def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
         latest = ledger.latest(KEPT)
-        # A study's ledger holds decisions but no state of an agent.
+        # A ledger written by a simulation study contains decisions but no saved agent state.
         simulated = bool(latest) and not ledger.load_state()
-        if not simulated:  # a clock that once jumped ahead has left entries for future intervals
+        # Ignore entries for future intervals, which exist if the agent's clock once jumped ahead.
+        if not simulated:
             latest = ledger.latest(KEPT, below=int(time.time() // ledger.interval) + KEPT) or latest
         oldest = next(ledger.decisions(), None)
         newest = latest[-1].number if latest else 0
-        # A replaced ledger may reuse the inode, but it then begins with another decision.
+        # Detect a replaced ledger file by both its inode and the number of its first decision, because a new
+        # file may reuse the inode.
         identity = file_version(file)[:1], oldest and oldest.number
         if file not in self._totals or self._totals[file][0] != identity:
             self._totals[file] = identity, _RunningTotals()

@@ -137,7 +137,9 @@ def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
 
 
 def _has_ledgers(path: Path, arguments: argparse.Namespace) -> bool:
-    """Return whether a path is a state folder of a standing network, or holds such folders and no run.
+    """Return whether the web page should show agents' logs of decisions (ledgers) instead of a run. This
+    is the case if ``path`` contains no run, and is or contains the state folder of a continuously running
+    agent.
 
     Raises:
         UserError: if a ledger cannot be read, or an option applies only to runs.

@@ -105,8 +105,8 @@ class Follower:
             self._conclude()
 
     def _took(self, outcome: dict[str, Any] | None) -> None:
-        """Keep the run's result or failure, given as JSON data, and derive the verdict that the
-        page shows.
+        """Keep the run's result or failure, given as JSON data, and derive the pass/fail summary that the
+        web page shows.
         """
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
@@ -210,7 +210,8 @@ class Follower:
             self.links = words.links(self.result, found, self.scene.loaded.game())
             if not len(found):
                 self._load_end(frames, self.result)
-        # The chunks of a live run may be merged at any moment, so only a finished record is read again.
+        # Read the full measurements from disk only if the run has finished. During a run, use those already
+        # loaded, because the Parquet files may be merged at any moment.
         for piece in [found] if self.outcome is None else pieces:
             frames.load(piece)
         if self.result is not None:
@@ -314,8 +315,8 @@ class Follower:
             self.rejected[error.kind] += 1
 
     def sketch(self) -> dict[str, Any]:
-        """Return the run's status, events and verdict as JSON data, without the per-round measurements.
-        Browsers receive this when they connect and on every change.
+        """Return the run's status, events and pass/fail summary as JSON data, without the per-round
+        measurements. Browsers receive this when they connect and on every change.
         """
         return {
             "version": self.version,

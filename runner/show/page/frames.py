@@ -214,8 +214,8 @@ class Frames:
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
             if facts is not None and np.array_equal(own, facts):
-                # Do not plot constants. A measurement counts as a constant if it was recorded in exactly the
-                # same rounds as the number of agents.
+                # Do not plot constants. The number of agents is itself recorded as a constant, so any
+                # measurement recorded in exactly the same rounds is taken to be one too.
                 continue
             if _UNSHOWN.match(name) or not self._known(name):
                 continue
@@ -258,7 +258,8 @@ class Frames:
         if name in self.values:
             return True
         if len(self.names) >= MOST_SERIES:
-            # Drop the last entry of the longest vector, so that one vector cannot displace all other series.
+            # The limit on plotted series is reached. Make room by dropping the last entry of the longest
+            # vector measurement, so that one vector cannot displace all other series.
             last = max(self.names, key=lambda other: _rank(other)[2])
             if _rank(last)[2] <= _rank(name)[2]:
                 return False

@@ -148,7 +148,7 @@ def _described(run: Path) -> dict[str, Any]:
             return {**facts, "state": "live" if scene.alive(run) is not None else "cut", "text": ""}
         if "failed" in outcome:
             return {**facts, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
-        if "kept_promise" not in outcome:  # older versions did not store the verdict
+        if "kept_promise" not in outcome:  # older versions did not store whether the run passed
             outcome = _judged(run, outcome)
     except UserError as error:
         return {"scenario": "", "state": "unreadable", "text": str(error)}

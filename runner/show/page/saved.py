@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
     from pathlib import Path
 
-# Browsers refuse to load ES modules from file:// URLs, so each module is inlined as a function, in this
-# order.
+# Browsers refuse to load ES modules from file:// URLs, so each module is inlined as a function. The modules
+# are inlined in the order listed here.
 MODULES = (
     "data",
     "states",
@@ -35,7 +35,7 @@ MODULES = (
 )
 _IMPORT = re.compile(r'^import (?:(\w+)|\{([^}]*)\}) from "\./([\w/]+)\.js";$', re.MULTILINE)
 _EXPORT = re.compile(r"^export (?=(?:function|class|const) (\w+))", re.MULTILINE)
-_DEFAULT = re.compile(r"^export \{ (\w+) as default \};$", re.MULTILINE)  # uPlot's export
+_DEFAULT = re.compile(r"^export \{ (\w+) as default \};$", re.MULTILINE)  # This matches uPlot's export.
 # This content security policy forbids all network access.
 _POLICY = "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:"
 

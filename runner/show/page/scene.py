@@ -121,7 +121,8 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "mechanism": " ".join(filter(None, (rules["mechanism"], rules.get("primitive")))),
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
-        # A tolerance that is relative to the inputs is known in their unit only from the result.
+        # Omit a tolerance that is relative to the agents' inputs. Its absolute value is known only once the
+        # run has a result.
         "tolerance": None if stopping.get("relative") else stopping.get("tolerance"),
         # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic
         # axis cannot show.
@@ -237,8 +238,9 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     """Convert the contents of ``result.json`` to a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
-    # Without the mechanism's code, the page cannot compute the run's checks and quantities, and must read
-    # saved ones. The run saves them only when it ends, so load its directory again now.
+    # If the mechanism's code was not imported, the page cannot compute the run's checks and plotted
+    # quantities, and reads them from the run directory. They are saved only when the run ends, so load the
+    # directory again now.
     loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 

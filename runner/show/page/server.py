@@ -171,7 +171,8 @@ def application(home: Pusher | Gallery | LedgerView) -> ASGI:
         Route(f"{at}/events", of_run(events)),
     ]
     if several:
-        # Serve /run for a folder too, because Docker Compose projects use it as the health check.
+        # Serve the URL /run even when showing a folder of runs, because Docker Compose projects request it as
+        # their health check.
         routes += [Route("/", overview), Route("/runs", runs), Route("/run", runs)]
     return guarded(Starlette(routes=routes))
 

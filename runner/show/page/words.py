@@ -1,4 +1,4 @@
-"""Text for the page: the verdict, a summary of the outcome and the labels of the series."""
+"""Text for a run's web page: whether it passed, a summary of its outcome, and the labels of its curves."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 MOST_GOODS = 3  # maximum number of goods that get a summary line
-MOST_NUMBERS_EACH = 6  # longer vectors are omitted from the summary
+MOST_NUMBERS_EACH = 6  # Vectors with more entries than this are omitted from the summary.
 # The maximum number of recorded link loads or prices sent to a browser. Longer series are subsampled.
 MOST_NUMBERS = 200_000
 _MOST_ROWS = 500  # The maximum number of agents that the page lists in the outcome table.
 
 
 def verdict(result: Result, legend: Legend) -> dict[str, Any]:
-    """Return the data for the page's result card.
+    """Return the data for the section of the web page that summarises the run's result.
 
     Returns:
         A dict with ``kept`` (whether the run passed), ``converged`` (whether it passed or proved the problem
