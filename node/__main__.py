@@ -44,7 +44,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
         played: modules to preload. Modules that are not found here are left for the hosts to import.
     """
     # Do the slow imports once, before the first fork.
-    gc.disable()  # imports leave hardly any garbage
+    gc.disable()  # Collection can be off, because imports leave hardly any garbage.
     import resource
 
     from vicinal.broker.mqtt import module_of
@@ -64,7 +64,8 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
 
     def fork(index: int) -> None:
         fd = waiting.pop(index)
-        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)  # block until the child has its own handlers
+        # Block signals until the forked child has installed its own handlers.
+        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)
         pid = os.fork()
         if pid == 0:
             for other in (wake, waker, *waiting.values()):

@@ -20,8 +20,8 @@ def hash_sources(package: Path) -> str:
     files = [*package.glob("*.py"), *(f for name in _SUBPACKAGES for f in (package / name).rglob("*.py"))]
     digest = hashlib.sha256()
     for name in sorted(file.relative_to(package).as_posix() for file in files):
-        if "/." not in f"/{name}":  # editors keep backups and locks in hidden files
-            # Git may convert line endings on Windows.
+        if "/." not in f"/{name}":  # Skip hidden files, such as editors' backups and locks.
+            # Normalise line endings, because Git may convert them on Windows.
             digest.update(
                 name.encode() + b"\0" + (package / name).read_bytes().replace(b"\r\n", b"\n") + b"\0"
             )

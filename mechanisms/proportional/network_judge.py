@@ -173,7 +173,7 @@ def laws(found: Result) -> Iterator[Check]:
         yield shown("welfare ratio", found.ratio, f"of the optimum{claimed}", group=group)
     closed = f"; closed: {', '.join(found.closed)}" if found.closed else ""
     text = f"purchases minus supply on an edge, relative to its capacity{closed}"
-    if found.imbalance is not None:  # None if a player did not report its bids
+    if found.imbalance is not None:  # the imbalance is unknown if a player did not report its bids
         yield measured(FEASIBILITY, found.imbalance, ROUNDING, text, group=group)
         text = "sum of taxes, relative to the value of total capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), ROUNDING, text, group=group)

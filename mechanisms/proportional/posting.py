@@ -1,4 +1,5 @@
-"""Searches for the market-clearing price, which post a price and adjust it to the resulting excess demand.
+"""Methods of searching for the market-clearing price. Each posts a price, observes the resulting excess
+demand, and adjusts the price.
 
 Excess demand decreases with the price for all valid curves, so the root stays bracketed without any tuning.
 """

@@ -84,7 +84,7 @@ def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
 
 
 def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """Sample the rules and curves of a network market with as many agents as the graph."""
+    """Sample the rules, valuations and costs of a network market with as many agents as the graph."""
     own = _skeleton(len(graph))
     for one in own.values():
         if one["role"] == CONSUMER:

@@ -1,5 +1,5 @@
-"""The set-up of an agent in the summary mechanism for runs that use the price search instead of best
-response.
+"""Prepare an agent of the summary mechanism for a run that finds the equilibrium by searching for the
+price, instead of by repeated best responses.
 """
 
 from __future__ import annotations

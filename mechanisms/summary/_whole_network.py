@@ -1,4 +1,5 @@
-"""The summary mechanism with a vectorised set-up, for a block that holds the whole network.
+"""A version of the summary mechanism that also vectorises the set-up phase (building the spanning tree and
+choosing the weights). It applies when one vectorised group of agents holds the whole network.
 
 This covers the default variant, "anchored", with separable quadratic utilities. Rounds, records and results
 are bit-identical to those of the per-agent protocol ``scalable``.
@@ -36,7 +37,8 @@ if TYPE_CHECKING:
 
 
 def start_whole_network(parts: Mapping[AgentId, AgentConfig]) -> Block | None:
-    """Return the block for agents in ascending order, or None if they need the per-agent set-up.
+    """Return one vectorised protocol that runs all agents, or None if each agent must run the set-up phase
+    separately. ``parts`` must be in ascending order of agent id.
 
     Invalid input also gives None, because the per-agent set-up names the agent in its error.
     """
@@ -71,7 +73,8 @@ def _play(
     rules, agents, (low, high) = next(iter(parts.values())).rules, len(parts), curvatures
     rules = scales.complete(rules) if scales else rules
     tree = yield from elect_tree(edges)
-    # In this round the agents exchange their message layouts, which the block derives from the tree.
+    # The per-agent protocol exchanges message layouts in this round. Here the layouts are derived from the
+    # tree, so the round's messages are empty.
     yield BlockMessages("roles", dict.fromkeys(parts, Say((), kind="roles")), _measure=dict)
 
     by_good = [_weigh(tree, low[:, k], high[:, k]) for k in range(goods_of(rules))]

@@ -76,9 +76,9 @@ class Rows:
         """
         self._ends = np.cumsum(1 + degree + carried)
         self.count = int(self._ends[-1])
-        self.own = np.append(0, self._ends[:-1])  # the row of each agent's demand
-        self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
-        self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
+        self.own = np.append(0, self._ends[:-1])  # These rows hold the agents' own demands.
+        self._behind = _ranges(self.own + 1, degree)  # These rows hold sums of demands over subtrees.
+        self._carried = _ranges(self.own + 1 + degree, carried)  # These rows copy neighbours' demands.
         # Each agent sums a range of message rows to get the other agents' total demand. The range starts at
         # the agent's own demand, which is set to 0 first, so that the sum matches ``np.add.reduce`` bit for
         # bit.
@@ -172,7 +172,8 @@ class Rows:
 
 
 class _TreeRows(Rows):
-    """The index of the stacked messages of a whole network with separable utilities, built from arrays.
+    """A ``Rows`` index for a vectorised group that holds the whole network. It is built directly from the
+    spanning tree's arrays, and requires separable utilities.
 
     Args:
         tree: the spanning tree.
@@ -183,13 +184,15 @@ class _TreeRows(Rows):
         self._outside, self._together = [], False
         degree, neighbour = tree.sizes, tree.neighbour
         first_edge = np.cumsum(degree) - degree
-        # Each agent copies its children's demands, and the root's first child also copies the root's.
+        # Each agent's message includes copies of its children's demands. The root's first child also includes
+        # a copy of the root's demand.
         copies = tree.downward.copy()
         copies[first_edge[neighbour[0]]] = True
         self._lay_out(degree, tree.where(copies).sizes, np.insert(behind, first_edge, own, axis=0))
         self._repeated = self.own[neighbour[copies]]
         self._echoes = self._carried[np.argsort(neighbour[copies])]
-        # The sum over an edge is the neighbour's demand plus the neighbour's sums over all its other edges.
+        # The total demand beyond a tree edge is the neighbour's own demand plus the totals that the neighbour
+        # reports for its other edges.
         terms, back = degree[neighbour], self._behind[np.argsort(neighbour, kind="stable")]
         self._segments = np.cumsum(terms) - terms
         self._added = _ranges(self.own[neighbour], terms)

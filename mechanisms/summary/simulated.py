@@ -42,7 +42,8 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
             "tolerance": rng.choice((1e-1, 1e-2)) if n > 10 else rng.choice((1e-1, 1e-2, 1e-4)),
             "scale": 1.0 if public else None,
             # Limit the rounds of slow runs. The plain variant takes a thousand rounds with 31 agents, and a
-            # ring of 100 takes two hundred to stop. A few dozen test the message handling just as well.
+            # ring of 100 takes two hundred to stop. A few dozen rounds test the message handling just as
+            # well.
             **({"max_rounds": rng.randint(5, 30)} if n > 31 or (variant == "plain" and n > 10) else {}),
         },
     }

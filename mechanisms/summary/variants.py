@@ -43,7 +43,7 @@ class GoodStatistics:
     low_min: float
     ratio: float  # the largest (high - low) / (high + low) of any agent's curvature range
     top: tuple[float, ...]  # the largest midpoints of the agents' curvature ranges, in descending order
-    others: float  # the sum of the midpoints of the other agents' curvature ranges
+    others: float  # This is the sum of the midpoints of the other agents' curvature ranges.
     # Statistics of each tree neighbour's subtree: (sum of curvatures, number of agents, largest curvatures).
     # An agent's curvature is represented by the midpoint of its range.
     behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]

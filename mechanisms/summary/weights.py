@@ -282,7 +282,8 @@ def foreseen(
         ValueError: see ``terms``.
     """
     low, high = np.array([one.low for one in everybody]), np.array([one.high for one in everybody])
-    # The diameter is a placeholder, which affects neither the price scale nor the bound ``limit``.
+    # Pass an arbitrary diameter, since it affects neither the price scale nor the contraction bound
+    # ``limit``.
     return _shared_terms(low, high, all(one.separable for one in everybody), contract, public, diameter=2)
 
 

@@ -122,9 +122,9 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
             for agent, value in entries[keys].items()
             if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
         }
-        # Try two alterations: one in every agent's result, and one in a single agent's. If the alteration
-        # shifts the value, use the last agent. This exposes checks that read a shared value only from the
-        # first agent.
+        # Try two alterations: one in every agent's result, and one in a single agent's. The single agent is
+        # the first when a value is zeroed, and the last when it is shifted. Using the last exposes checks
+        # that read a shared value only from the first agent.
         for values, pick in ((shifted, max), (zeroed, min)):
             if values:
                 yield Alteration(keys, values)

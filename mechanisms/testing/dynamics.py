@@ -36,9 +36,9 @@ Said = dict["AgentId", "Matrix"]
 # real agents in a tree network also send arrays of different shapes.
 _SHAPES = {OWN: (2, 2), "n01": (4, 2), "n02": (3, 2)}
 _BURN_IN = 7
-# A learning rule passes a convergence check if at most this fraction of its initial error remains. The error
-# is that of an outdated belief, or the distance to the equilibrium. The slowest built-in rule, fictitious
-# play, leaves 7/407 (about 0.017) after 400 rounds.
+# A learning rule passes a convergence check if at most this fraction of its initial error remains. Depending
+# on the check, the error is that of its prediction of a neighbour's message, or the distance to the
+# equilibrium. The slowest built-in rule, fictitious play, leaves 7/407 (about 0.017) after 400 rounds.
 _LEFT = 0.05
 
 

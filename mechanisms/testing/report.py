@@ -23,7 +23,9 @@ _LABELS = {
 
 
 def _finding_name(label: str) -> str:
-    """Convert a check's printed label to its name in ``Finding.law``. A name is returned unchanged."""
+    """Convert a check's printed label to its name in ``Finding.law``. Any string that is not a label is
+    returned unchanged.
+    """
     return next((name for name, printed in _LABELS.items() if printed == label), label)
 
 

@@ -105,7 +105,7 @@ def deterministic(domain: Domain) -> Finding:
     def answers(x: Vector) -> Vector:
         try:
             demand = u.demand(x)
-        except UtilityError:  # the check "demand" reports this error
+        except UtilityError:  # ignored here, because the separate check of ``demand`` reports it
             demand = x
         return np.concatenate([[u.value(x)], u.gradient(x), demand])
 

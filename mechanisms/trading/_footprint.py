@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Return the problem size, including the agents that will be generated at random. Each of them is
-    adjacent to the managers of its links.
+    """Return the problem size, including the agents that will be generated at random. Each such agent is a
+    neighbour of the agents that manage the links it needs.
     """
     draw = spec.environment.draw
     if draw is None or size.agents:
@@ -25,10 +25,12 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 
 def _count_needs(spec: Scenario, size: ProblemSize) -> tuple[int, int, int]:
-    """Return the number of links in use, of needs, and of pairs of one agent's needs."""
+    """Return three counts: the links in use, the links needed per agent summed over all agents, and the
+    sum of the squares of those per-agent numbers.
+    """
     if not size.private and (draw := spec.environment.draw) is not None:
         needs = draw.agents * draw.each[0]
-        return min(draw.links, needs) // 2, needs, needs * draw.each[0]  # random needs miss some links
+        return min(draw.links, needs) // 2, needs, needs * draw.each[0]  # some links are never drawn
     counts = [len(own["needs"]) for own in size.private.values()]
     links = sum(len(own["holds"]) for own in size.private.values())
     return links, sum(counts), sum(count**2 for count in counts)
@@ -41,6 +43,8 @@ def estimate_maxmin(spec: Scenario, size: ProblemSize) -> Footprint:
 
 
 def estimate_post(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of the trading post, whose optimum needs a dense matrix over the links."""
+    """Estimate the memory use of the trading post. This includes the dense links-by-links matrix with
+    which the optimum is computed.
+    """
     links, _, pairs = _count_needs(spec, size)
     return replace(estimate_maxmin(spec, size), judge=28 * links**2 + 48 * pairs)

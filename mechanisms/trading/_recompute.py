@@ -47,9 +47,9 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.private[i]["holds"]}
-        # Choose a scale for each link's price error. In asynchronous mode the price itself will not do,
-        # because a near-zero price never settles. Use the price at which one of the link's users would spend
-        # its whole budget on it.
+        # Choose the scale against which each link's price error is measured. In asynchronous mode the price
+        # itself is unsuitable, because a near-zero price never converges in relative terms. Use the lowest
+        # price at which one of the link's users would spend its whole budget on that link.
         scales = {
             j: min(
                 (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),

@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 
 
 class NeedsAdapter(StandingAdapter):
-    """The links that each member may need are public, because they determine the graph.
+    """The adapter that runs the bandwidth mechanisms in a standing network. The links that each member may
+    need are public, because they determine the communication graph.
 
     An owner's input selects the links that it needs now; by default all of them.
     """

@@ -119,7 +119,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
     low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
-        left = least / (1.0 + math.exp(z))  # the capacity of the smallest link that the agent does not buy
+        left = least / (1.0 + math.exp(z))  # what remains of the smallest link after the agent's purchase
         amount = least / (1.0 + math.exp(-z))
         terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
         top = max(terms)

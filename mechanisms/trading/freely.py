@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
 
 def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Return the asynchronous protocol. Only discovery and the stopping rule use rounds.
+    """Return one agent's asynchronous trading post protocol. Only graph discovery and the stopping rule
+    run in synchronous rounds.
 
     Convergence with stale bids is not proved. Agents stop once every bidder and link has passed its local
     test for at least two rounds of the stopping rule.

@@ -122,7 +122,7 @@ class LinkMarket:
         # asynchronous mode the link may read that bid again later, so recognise it by its content.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
-            self._price = self._paid  # opening bids do not respond to any price yet
+            self._price = self._paid  # first bids precede any price, so start from the price that they imply
         elif bids:
             self._price = self._rule.next(self._price, self._paid, wanted)
             if self._lasting:
@@ -227,8 +227,8 @@ class HostedLinks:
 
     @property
     def prices(self) -> dict[str, float]:
-        """Each link's price one round before the latest bids. The outcome of the latest round is not yet
-        fully known.
+        """Each link's price one round before the latest bids. The prices lag because the outcome of the
+        latest round is not yet fully known.
         """
         return {name: link.was for name, link in self._links.items()}
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 # A limit that keeps prices from overflowing. Prices depend on capacity^(1 - rho), where rho is the welfare
-# exponent. The logarithm of that power may be at most LARGEST, so that sums and squares still fit into a
+# exponent. The logarithm of this quantity may be at most LARGEST, so that sums and squares still fit into a
 # double.
 LARGEST = 300.0
 # The welfare exponent rho must stay at least this far below 1. Demand is price^(-1 / (1 - rho)), which would
@@ -104,7 +104,8 @@ class TradingPost(Mechanism):
         # exponent. To avoid underflow, require rho to be further from 1 when the users' needs differ widely.
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
-        # Allow for bandwidths as small as a link's capacity divided by the number of agents.
+        # The overflow check must cover bandwidths as small as a link's capacity divided by the number of
+        # agents.
         largest = max(max(logs), math.log(len(graph)) - min(logs))
         if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
             low = 1.0 - LARGEST / largest

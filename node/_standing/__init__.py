@@ -1,4 +1,5 @@
-"""Members of a standing network, which repeats a mechanism every interval and votes on each result.
+"""The members of a standing network: long-running agents that run a mechanism once per time interval and
+vote on whether to apply each result.
 
 ``member.Member`` is the entry point. The only I/O in this package is the ledger.
 ``docs/standing-guarantees.md`` describes the protocol and explains why it is safe.

@@ -1,4 +1,6 @@
-"""Keep a member's ledger and its device's schedule consistent with its votes."""
+"""Keep two things consistent with a member's votes: its ledger (the record on disk), and the schedule of
+usage limits that its device follows.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +24,14 @@ if TYPE_CHECKING:
     Done = Callable[[BaseException | None], object]
     Submit = Callable[[Callable[[], None], Done], object]
 
-# A restarted member adds this to the stored schedule revision, so that its next revision exceeds any that it
-# sent without storing it.
+# After a restart, a member adds this to the stored revision number of its device's schedule. The next
+# revision then exceeds any that was sent to the device but not stored before the restart.
 _REVISION_GAP = 1000
 
 
 class Account:
-    """One member's limits, both in its ledger and on their way to its device.
+    """One member's limits on resource use. This class stores them in the ledger and turns them into
+    schedules for the member's device.
 
     Args:
         config: the public terms.
@@ -55,33 +58,43 @@ class Account:
         self._input_callbacks: list[Done] = []
         if self.is_new:
             self.block(config.number_at(now))
-        # Starting from the time in milliseconds keeps revisions growing even if the ledger was lost.
+        # Start the schedule's revision number at no less than the Unix time in milliseconds, so that it keeps
+        # growing even if the ledger was lost.
         revision = max(self.state.revision + _REVISION_GAP, int(now * 1000))
         steps = self._limits.build_steps(config.interval, config.guard)
         self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.size > 0)
 
     def block(self, number: int) -> None:
-        """Set the limit to zero up to interval ``number``, in case a lost ledger held votes."""
+        """Set the usage limit to zero in the last few intervals up to ``number``. If an earlier ledger was
+        lost, the member may have voted on those intervals, and it no longer knows the resulting limits.
+        """
         self._limits.blocked = sorted({*self._limits.blocked, *range(number - KEPT + 1, number + 1)})
 
     def begin(self, config: NetworkConfig, number: int) -> None:
-        """Apply the terms of a new decision. They can lower the fallback share, but not raise it."""
+        """Apply the network configuration at the start of a decision. This can lower the member's fallback
+        share (what it may use without a decision), but never raises it.
+        """
         self._config = config
         if number >= config.first_decision:
-            # After a restart, the member may already have pooled its former share in this decision.
+            # Before a restart, the member may already have offered its former fallback share for reallocation
+            # in this decision. In that case, lower the share only from the next decision on.
             first = number + 1 if number in self._limits.decided else number
             self._limits.cap_fallback(first, config.fallback_of(self._ledger.member))
         self._reschedule()
 
     def recall(self, number: int) -> None:
-        """Schedule the stored limits around this decision again, in case the clocks were set back."""
+        """Put the ledger's usage limits for this decision and the few before it back into the device's
+        schedule. Their intervals occur again if the clocks were set back.
+        """
         numbers = [k for k in range(number - KEPT + 1, number + 1) if k not in self._limits.decided]
         entries = filter(None, map(self._ledger.get, numbers))
         self._limits.recalled = {entry.number: entry.limit for entry in entries if entry.id is not None}
         self._reschedule()
 
     def release_reserve(self, number: int) -> None:
-        """Stop reserving a former fallback share once neither the device nor a decision can be using it."""
+        """Reduce the capacity reserved for this member to its current fallback share, once neither its
+        device nor a decision can still be using an earlier, larger share.
+        """
         first, share = change = self._limits.fallbacks[-1]
         if number > first and self.sender.acknowledged and change == self._stored_fallback:
             self.state.reserved = share
@@ -93,18 +106,20 @@ class Account:
         self.state.reserved = maximum(self.state.reserved, share)
 
     def limit_of(self, number: int) -> Vector:
-        """Return the limit in any past or current interval."""
+        """Return the member's usage limit in any past or current interval."""
         entry = None if number in self._limits.decided else self._ledger.get(number)
         return self._limits.limit_of(number) if entry is None else entry.limit
 
     def prepare(self, decision: Decision, done: Done) -> None:
-        """Schedule and store the limit of a decision on which the member is about to vote."""
+        """Add a decision's usage limit to the device's schedule and store it, before the member votes."""
         self._limits.set_limit(decision.number, decision.limit)
         self._reschedule()
         self.store(decision, done)
 
     def conclude(self, decision: Decision, report: Callable[[Decision], object]) -> None:
-        """Store a decision's outcome, then schedule its limit and report it."""
+        """Store a decision's outcome, then add its usage limit to the device's schedule and call
+        ``report``.
+        """
         final = decision
         if decision.id is not None and decision.status != "unconfirmed":
             final = replace(
@@ -113,7 +128,8 @@ class Account:
 
         def finish(error: BaseException | None) -> None:
             if error is not None and decision.status == "confirmed":
-                # The ledger still says "unconfirmed". The member will ask its neighbours again later.
+                # The write failed, so the ledger still lists the decision as "unconfirmed". The member will
+                # ask its neighbours for the outcome later.
                 report(replace(decision, status="unconfirmed", reason=str(error), verdict=None))
                 return
             if final.number in self._limits.decided:
@@ -124,13 +140,15 @@ class Account:
         self.store(final, finish)
 
     def conclude_late(self, decision: Decision, report: Callable[[Decision], object]) -> None:
-        """Store and report an outcome that was learnt too late to change the limit."""
+        """Store and report a vote's outcome that the member learnt too late to change its usage limit."""
         if decision.number not in self._concluding:
             late = replace(decision, late=True)
             self.store(late, lambda error: report(late) if error is None else None)
 
     def store_input(self, update: InputUpdate, done: Done | None) -> None:
-        """Apply and store an input. Inputs that arrive during a write are stored by the next one."""
+        """Apply an update of the private input and write it to the ledger. An update that arrives while
+        another is being written is stored by the next write.
+        """
         self.state.update = update
         self._input_callbacks += [done] if done else []
         if not self._storing_input:

@@ -1,4 +1,5 @@
-"""The protocol of one decision: roll call, mechanism, preparation and vote.
+"""The protocol of one decision. The members find out who takes part (the roll call), run the mechanism,
+pause to store its result, and vote on that result.
 
 The protocol has no side effects. It leaves its results in attributes, on which the member acts.
 """
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# The number of rounds whose clock readings are kept. It must exceed the diameter of the network.
+# A member reads its clock in every round to detect clock skew, and keeps this many readings. The number must
+# exceed the diameter of the network.
 _READINGS = 4096
 
 
@@ -57,7 +59,8 @@ class Renewal:
 
 
 class Ballot:
-    """One member's part in one decision. The driver calls ``run`` again whenever the participants change.
+    """One member's protocol and state for one decision. The driver restarts the protocol by calling
+    ``run`` again whenever the participants change.
 
     Args:
         config: the public terms.
@@ -97,13 +100,14 @@ class Ballot:
         self._readings: deque[float] = deque(maxlen=_READINGS)
 
     def release(self, veto: Veto | None) -> None:
-        """Allow the protocol to vote: for the prepared decision, or against it if there is a veto."""
+        """End the pause before the vote. The member votes for the decision, unless ``veto`` is given."""
         self.paused, self.veto = False, veto
 
     def run(self, agent: AgentConfig, resume: Any = None) -> Protocol:
         """Make one attempt at the decision, reading the clock before each round."""
         if self.voted:
-            # Others may have confirmed the first vote. A second would pool the same fallback share twice.
+            # Never vote twice on one decision. Other members may have confirmed the result of the first vote,
+            # so a second vote could allocate this member's fallback share twice.
             raise AgentError("the participants changed during the vote")
         self.paused, self.failure = False, None
         phases = self._decide(agent)
@@ -129,12 +133,14 @@ class Ballot:
             Terms(maximum(fallback, config.fallback_of(agent.agent))),
             Terms((_hash_name(agent.agent),), (self._token, len(agent.absent), previous, -previous)),
         )
-        # All participants had started the round one diameter ago before any of them got here. If one of the
-        # earlier clock readings exceeds one of the later ones, the clocks differ by at least that much.
+        # Measure clock skew with two readings: one from ``diameter`` rounds ago and one from now. Every
+        # participant took its first reading before any took its second. So if one participant's first reading
+        # exceeds another's second, their clocks differ by at least that much.
         clocks = Terms(maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock()))
         token, absent, highest, negated_lowest = census.maxima
         roll = RollCall(tree.agents, pool.sums, terms)
-        # An absent neighbour of any participant may be a member that this member's file does not list yet.
+        # Matching names do not prove that all members are present. If any participant has an absent
+        # neighbour, that may be a new member that this member's network file does not list yet.
         everybody = not absent and census.sums[0] == sum(map(_hash_name, config.neighbours))
         self._check_participants(roll, complete=everybody)
         self.has_room = everybody and config.describe_excess(claims.sums) is None
@@ -185,7 +191,9 @@ class Ballot:
     def _vote(
         self, member: str, roll: RollCall, proposal: Proposal, clocks: Terms
     ) -> Generator[Say, Heard, tuple[list[str], dict[str, Any]]]:
-        """Return the reasons to reject the decision, and the measurements. All participants get the same."""
+        """Run the vote. Return the reasons to reject the decision and the measurements behind them, which
+        are the same at all participants.
+        """
         config = self._config
         _, (terms, votes, clocks) = yield from _aggregate(
             member, proposal.terms, Terms(proposal.steps, tuple(self.veto is veto for veto in Veto)), clocks
@@ -221,7 +229,9 @@ def _aggregate(member: str, *groups: Terms) -> Generator[Say, Heard, tuple[Conve
 
 
 def _hash_name(member: str) -> int:
-    """Return a positive 40-bit hash. The sum of these hashes identifies a set of members."""
+    """Return a positive 40-bit hash of a member's name. The sum of these hashes identifies a set of
+    members.
+    """
     return 1 + int.from_bytes(hashlib.sha256(member.encode()).digest()[:5])
 
 

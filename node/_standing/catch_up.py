@@ -18,14 +18,18 @@ _HALF = MOST_QUERIES // 2
 
 
 class CatchUp:
-    """The ledger lookups for asking and answering queries about outcomes."""
+    """The ledger lookups with which a member asks its neighbours for the outcomes of votes that it missed,
+    and answers their queries in turn.
+    """
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         self._cursor: int | None = None
 
     def select_queries(self) -> list[Decision]:
-        """Return the newest unconfirmed decisions and some older ones. Repeated calls cycle through all."""
+        """Choose the unconfirmed decisions to ask the neighbours about: the newest ones and a batch of
+        older ones. Repeated calls cycle through all the older ones.
+        """
         newest = self._ledger.unconfirmed(_HALF)
         if len(newest) < _HALF:
             return newest
@@ -39,7 +43,9 @@ class CatchUp:
         return [decision for decision in found if decision and decision.status != "unconfirmed"]
 
     def resolve(self, outcome: Outcome, neighbour: str) -> Decision | None:
-        """Return the unconfirmed decision that an outcome refers to, with its final status; or None."""
+        """Apply a neighbour's report of a vote's outcome to the matching unconfirmed decision. Return that
+        decision with its final status, or None if the ledger has no such decision.
+        """
         decision = self._find(outcome.number, outcome.id)
         if decision is None or decision.status != "unconfirmed":
             return None

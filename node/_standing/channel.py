@@ -1,4 +1,6 @@
-"""A member's communication with its neighbours, which outlasts the drivers of individual decisions."""
+"""A member's communication with its neighbours. It persists across decisions, whereas each decision gets a
+new protocol driver.
+"""
 
 from __future__ import annotations
 
@@ -67,11 +69,13 @@ class Channel:
         self._mismatches: dict[str, str] = {}
         # Announcements of the next decision, from neighbours whose clocks are slightly ahead.
         self._ahead: dict[str, wire.Announcement] = {}
-        # Messages that arrived before their sender's announcement.
+        # Messages that arrived before their sender announced that it takes part in this decision.
         self._early: dict[str, deque[tuple[str, bytes]]] = defaultdict(lambda: deque(maxlen=2))
 
     def begin(self, config: NetworkConfig, number: int, ballot: Ballot | None) -> None:
-        """Start a decision's driver. Without a ballot, tell the neighbours not to wait for this member."""
+        """Start the protocol driver for a decision. If ``ballot`` is None, the member does not take part,
+        and tells its neighbours not to wait for it.
+        """
         self._network, self._number, self._digest, self.failure = config.name, number, config.digest(), None
         self.neighbours = neighbours = tuple(sorted(config.neighbours.get(self._member, ())))
         self._senders = map_topics(config.name, self._member, neighbours)
@@ -196,11 +200,13 @@ class Channel:
             self._drive(self.driver.tick, now)
 
     def resume(self) -> None:
-        """Continue the protocol after the ballot has been released."""
+        """Resume the protocol after ``Ballot.release`` has ended its pause before the vote."""
         self._drive(self.driver.keeper.advance)
 
     def _drive(self, action: Callable[..., None], *arguments: Any) -> None:
-        """Call the driver. An error ends the member's part in this decision, but not the member."""
+        """Call a method of the driver. If it raises ``AgentError``, the member leaves the current decision
+        but keeps running.
+        """
         try:
             action(*arguments)
         except AgentError as error:

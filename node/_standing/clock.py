@@ -1,4 +1,4 @@
-"""Follow the wall clock from one decision number to the next, and detect when it jumps."""
+"""Track which decision is due according to the wall clock, and detect jumps of that clock."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _MARGIN = 1e-5
 
 
 class IntervalClock:
-    """The number of the decision that a member is making.
+    """A clock that tracks the number of the decision that a member is currently making.
 
     Args:
         wall: returns Unix time.

@@ -14,15 +14,18 @@ if TYPE_CHECKING:
 
     from vicinal.node._standing.pool import Vector
 
-# The relative error tolerated when an amount is converted to steps. For example, 0.3 / 0.1 is just below 3.
+# The relative error tolerated when an amount is divided by ``step``, the rounding unit of shares. For
+# example, 0.3 / 0.1 is just below 3 in floating point, but must count as 3.
 _ROUNDING = 1e-14
-# The most steps in a capacity. Up to this count, the tolerated rounding error is far below one step.
+# The largest allowed ratio of a capacity to ``step``, the rounding unit of shares. Up to this ratio, the
+# tolerated rounding error is far below one unit.
 _MOST_STEPS = 1e12
 
 
 @dataclass(frozen=True, slots=True)
 class NetworkConfig:
-    """The contents of a network file that a member needs. Vectors have one entry for each pooled resource.
+    """The contents of a network file that a member needs. Vectors have one entry for each resource that
+    the members share.
 
     Attributes:
         name: the first level of every topic.
@@ -99,11 +102,13 @@ class NetworkConfig:
 
     @property
     def size(self) -> int:
-        """The number of pooled resources."""
+        """The number of resources that the members share."""
         return 0 if self.fallback is None else len(self.capacity)
 
     def fallback_of(self, member: str) -> Vector:
-        """Return a member's fallback share, which is zero if the member has been removed."""
+        """Return a member's fallback share, the amount that it may use without a decision. The share is
+        zero if the member has been removed.
+        """
         return tuple(map(float, (self.fallback or {}).get(member, (0.0,) * self.size)))
 
     def describe_excess(self, total: Vector) -> str | None:
@@ -115,11 +120,13 @@ class NetworkConfig:
         return None
 
     def count_steps(self, amount: float) -> int:
-        """Return the number of whole steps in an amount."""
+        """Return how many whole rounding units (``step``) fit into an amount."""
         return math.floor(amount / self.step * (1 + _ROUNDING))
 
     def amount_of(self, steps: float) -> float:
-        """Return the amount in a whole number of steps. Decimal arithmetic makes it print cleanly."""
+        """Convert a whole number of rounding units (``step``) to an amount. The product is computed in
+        decimal arithmetic, so that it prints without floating-point noise.
+        """
         return float(Decimal(str(self.step)) * int(steps))
 
     def number_at(self, now: float) -> int:
@@ -127,7 +134,7 @@ class NetworkConfig:
         return math.floor(now / self.interval) + 1
 
     def digest(self) -> str:
-        """Return a hash of the terms that the participants of a decision must share.
+        """Return a hash of the settings that must be equal at all participants of a decision.
 
         It omits members, edges and fallback shares, so that these can change at one member after another.
         """

@@ -13,7 +13,8 @@ _VECTORS = ("share", "limit", "fallback", "price")
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """The outcome of one interval for one member. Tuples have one entry for each pooled resource.
+    """One member's outcome of the decision for one time interval. Tuples have one entry for each resource
+    that the members share.
 
     Attributes:
         number: the interval's number.

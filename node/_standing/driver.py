@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 
 class _PausingSynchroniser(RoundSynchroniser):
-    """A synchroniser that completes no round while the ballot is paused. Heartbeats continue."""
+    """A synchroniser that completes no round while the protocol is paused before the vote. Heartbeats
+    continue during the pause.
+    """
 
     agent: DecisionDriver
 
@@ -32,7 +34,9 @@ class _PausingSynchroniser(RoundSynchroniser):
 
 
 class DecisionDriver(Agent):
-    """A driver that runs a ballot. Without a ballot, it serves only to announce the member's absence."""
+    """A driver that runs the protocol of one decision (a ``Ballot``). If ``ballot`` is None, it only
+    announces that the member does not take part.
+    """
 
     keeper: _PausingSynchroniser
 
@@ -48,7 +52,7 @@ class DecisionDriver(Agent):
         super().__init__(config, ballot.run if ballot else _abstain, publish, clock, nonce)
 
     def make_keeper(self) -> _PausingSynchroniser:
-        """Create a synchroniser that respects the ballot's pause."""
+        """Create a synchroniser that waits while the protocol is paused before the vote."""
         return _PausingSynchroniser(self)
 
     def go_on_without(self, who: dict[str, str]) -> None:

@@ -1,4 +1,4 @@
-"""An owner's update to the private input, with its optional tag and expiry time."""
+"""An update that a member's owner makes to its private input, with an optional tag and expiry time."""
 
 from __future__ import annotations
 

@@ -95,7 +95,9 @@ class Ledger:
         self._connections.close()
 
     def check_owner(self, config: NetworkConfig, member: str) -> None:
-        """Raise ``LedgerError`` unless the ledger can hold this member's decisions under these terms."""
+        """Raise ``LedgerError`` if the ledger belongs to another member or network, or was written with a
+        different interval or different resources.
+        """
         self._check_identity(_identify(config, member))
 
     def write(self, decision: Decision | None, state: Mapping[str, Any] | None = None) -> None:
@@ -203,7 +205,7 @@ class Ledger:
 
 
 def _identify(config: NetworkConfig, member: str) -> dict[str, Any]:
-    """Return the terms that give a ledger's entries their meaning, and therefore cannot change."""
+    """Return the settings that must never change for a ledger, because its entries depend on them."""
     return {
         "network": config.name,
         "member": member,

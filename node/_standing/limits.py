@@ -1,4 +1,6 @@
-"""A member's limit in each interval, from which its schedules are built."""
+"""A member's limit on resource use in each time interval. The schedules for its device are built from
+these limits.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +11,9 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Vector
     from vicinal.node._standing.schedule import Steps
 
-# The number of decisions in a schedule: the next, the current, the previous (for a device whose clock is
-# behind), and the one before that (it bounds the limit during the previous interval's guard time).
+# The number of intervals whose decisions a device's schedule covers: the next, the current and the two before
+# it. The previous interval is needed by a device whose clock is behind. The one before that is needed because
+# its limit still applies as an upper bound at the start of the previous interval (the guard time).
 KEPT = 4
 
 
@@ -26,7 +29,8 @@ def maximum(*vectors: Vector) -> Vector:
 
 @dataclass(slots=True)
 class Limits:
-    """The limits of a member's latest decisions, and its fallback share for all other intervals.
+    """The usage limits set by a member's latest decisions, and its fallback share, which is the limit in
+    all other intervals.
 
     Only newer entries displace old ones. If entries expired with time, a jump of the member's clock would
     remove a limit that its device must still follow.
@@ -50,12 +54,12 @@ class Limits:
         )
 
     def limit_of(self, number: int) -> Vector:
-        """Return the limit in an interval."""
+        """Return the member's usage limit in an interval."""
         limit = self.decided.get(number) or self.recalled.get(number) or self.fallback_at(number)
         return (0.0,) * len(limit) if number in self.blocked else limit
 
     def set_limit(self, number: int, limit: Vector) -> None:
-        """Record the limit that a decision imposes."""
+        """Record the usage limit that a decision imposes."""
         self.decided[number] = limit
         if len(self.decided) > KEPT:
             del self.decided[next(iter(self.decided))]

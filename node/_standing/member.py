@@ -107,7 +107,8 @@ class Member:
         self.problems: dict[str, str] = {}
         self._on_schedule, self._on_decision, self._on_problem = on_schedule, on_decision, on_problem
         self._submit, self._random_bytes = submit, random_bytes
-        # If two processes run one member, the driver with the larger nonce withdraws: the later process.
+        # If two processes run the same member, the one with the larger nonce withdraws. The nonce begins with
+        # the start time, so that is the process that started later.
         nonce = f"{max(0, int(clock())):09x}{random_bytes(6).hex()}"
         self._clock = IntervalClock(clock, monotonic)
         self._account = Account(config, ledger, self._write, clock(), nonce, device=device)
@@ -122,7 +123,9 @@ class Member:
 
     @property
     def schedule(self) -> Schedule:
-        """The newest schedule. Its limits are empty if the network pools no resource."""
+        """The newest schedule of usage limits for the member's device. The limits are empty tuples if the
+        members share no resource.
+        """
         return self._account.sender.schedule
 
     @property
@@ -172,7 +175,8 @@ class Member:
         self._handle(record)
 
     def set_input(self, update: Mapping[str, Any], on_stored: Done | None = None) -> int:
-        """Replace the previous update of the base input, and return the first decision number that uses it.
+        """Override keys of the member's private input, replacing any earlier update. Return the number of
+        the first decision that uses the new values.
 
         Args:
             update: keys of the input, and optionally ``tag`` and ``expires``.
@@ -192,7 +196,8 @@ class Member:
         return first
 
     def reload(self, config: NetworkConfig, pool: Pool | None = None) -> None:
-        """Use new terms from the next decision on, or from ``config.first_decision`` if that is later.
+        """Use a new network configuration (the terms) from the next decision on, or from
+        ``config.first_decision`` if that is later.
 
         A member that the new terms omit stops taking part and lowers its fallback share to zero.
 
@@ -225,7 +230,9 @@ class Member:
     # Event handling
 
     def _handle(self, event: Callable[[], object], *, after_close: bool = False) -> None:
-        """Process an event and its consequences. Events that callbacks cause wait for their turn."""
+        """Process an event and its consequences. If a callback causes another event meanwhile, that event
+        is queued and processed afterwards.
+        """
         if self._closed and not after_close:
             return
         self._events.append(event)
@@ -234,7 +241,8 @@ class Member:
         self._busy = True
         try:
             while self._events:
-                # Check the time first, so that no vote is cast after the decision's interval has begun.
+                # Check the time first, so that the member never votes on a decision after the interval to
+                # which it applies has begun.
                 number = self.config.number_at(self._clock.wall())
                 if number != self._clock.number and not self._closed:
                     self._begin(number)
@@ -275,7 +283,7 @@ class Member:
                 self.problems[subject] = text
             self._on_problem(subject, text)
 
-    # The start of a decision
+    # Starting a decision
 
     def _begin(self, number: int) -> None:
         """Conclude the previous decision, and take part in this one if that is safe."""
@@ -321,13 +329,15 @@ class Member:
                 return self._participate(blank, update)
             except (NoDecision, InputError) as error:
                 reason = str(error)
-            except Exception as error:  # an error in an owner's utility must not stop the schedules
+            except Exception as error:  # a faulty utility function must not stop updates to the device
                 reason = f"the input could not be evaluated: {type(error).__name__}: {error}{locate(error)}"
         account.conclude(replace(blank, reason=reason), self._report)
         return None
 
     def _find_obstacle(self, number: int) -> str | None:
-        """Return why the member cannot vote on this decision. It then lets the others decide without it."""
+        """Return the reason why the member cannot vote on this decision, or None if it can. If it cannot,
+        the other members decide without it.
+        """
         if self.name not in self.config.neighbours:
             return "this member has been removed from the network file"
         if number < self.config.first_decision:
@@ -355,7 +365,7 @@ class Member:
         ballot = Ballot(self.config, blank, bid, token, renewal, clock.wall)
         return Participation(self.config, blank, ballot, account, self._channel, clock, self._report)
 
-    # Outcomes of unconfirmed decisions
+    # Exchanging the outcomes of unconfirmed decisions with the neighbours
 
     def _send_queries(self) -> None:
         try:

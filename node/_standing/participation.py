@@ -1,4 +1,6 @@
-"""Carry out the side effects of one decision in the order that the capacity guarantee requires."""
+"""Carry out one decision's ledger writes, device updates and vote. Their order guarantees that the
+members' total use never exceeds the capacity.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +23,19 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 DEVICE_SILENT = "this member's device has not acknowledged its schedule"
-# The most decisions that a member skips after a veto.
+# The maximum number of decisions that a member skips after it has repeatedly vetoed them.
 _LONGEST_PAUSE = 16
 
 
 def acknowledgement_timeout(config: NetworkConfig) -> float:
-    """Return the longest time in seconds that a vote waits for the device and the ledger."""
+    """Return the longest time in seconds that a member waits for its device's acknowledgement and its
+    ledger write before it votes against the decision.
+    """
     return min(max(config.grace, config.guard), config.interval / 2)
 
 
 class VetoBackoff:
-    """Keeps a member out of some decisions after it has vetoed several in a row.
+    """An exponential back-off that makes a member skip decisions after it has vetoed several in a row.
 
     Otherwise a device or disk that works, but always too slowly, would make every decision fail for everyone.
     """
@@ -61,7 +65,8 @@ class VetoBackoff:
 
 
 class Participation:
-    """A member's progress through one decision: store, await the device, vote, and record the outcome.
+    """A member's progress through one decision. The member stores the proposed result, waits for its
+    device to acknowledge the new schedule, votes, and records the outcome.
 
     Args:
         config: the public terms.
@@ -116,7 +121,8 @@ class Participation:
 
     def _prepare(self, decision: Decision) -> None:
         self.decision, self._stored, self._write_error = decision, False, None
-        # Leave time to tell the others about a veto, so that they can use their whole fallback shares.
+        # Stop waiting early enough for a veto to reach the other members. Once they know that the decision
+        # has failed, they can use their whole fallback shares.
         timeout = min(acknowledgement_timeout(self._config), 0.75 * self._clock.remaining(self._config))
         self._veto_at = self._clock.monotonic() + timeout
         self._account.prepare(decision, partial(self._note_write, decision))

@@ -31,12 +31,16 @@ class InputError(ValueError):
 
 
 class NoDecision(Exception):
-    """The mechanism cannot decide this interval. The message is the reason that the owner is given."""
+    """The mechanism cannot reach a decision for this interval. The exception's message is shown to the
+    member's owner as the reason.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """One member's numbers for a convergecast, or their totals. All members supply equally many."""
+    """The numbers that one member contributes to network-wide sums and maxima, or the resulting totals.
+    The vectors must have the same lengths at all members.
+    """
 
     sums: Vector = ()
     maxima: Vector = ()
@@ -63,7 +67,8 @@ class Occasion:
 
 @dataclass(frozen=True, slots=True)
 class RollCall:
-    """The result of the roll call, which is the same at all participants.
+    """The result of a decision's first phase, which counts the participants and sums their fallback
+    shares. It is the same at all participants.
 
     Attributes:
         members: the number of participants.
@@ -97,7 +102,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The evaluation of a decision, which is the same at all participants.
+    """The result of checking the mechanism's outcome during the vote. It is the same at all participants.
 
     Attributes:
         faults: the reasons to reject the decision; empty if it is good.
@@ -109,7 +114,8 @@ class Verdict:
 
 
 class Bid(ABC):
-    """One member's part in one decision.
+    """The mechanism-specific part of one decision at one member: it runs the mechanism and checks the
+    outcome.
 
     Attributes:
         terms: its contribution to the roll call.
@@ -138,15 +144,18 @@ class Bid(ABC):
 
     @abstractmethod
     def judge(self, roll: RollCall, totals: Terms) -> Verdict:
-        """Evaluate the decision, given the totals of all ``Proposal.terms``."""
+        """Check the mechanism's outcome, given the totals of all participants' ``Proposal.terms``."""
 
 
 class Pool(ABC):
-    """A mechanism as one member uses it. It holds the public rules and the owner's base input."""
+    """One member's interface to the mechanism. It holds the public rules and the member's private input
+    before any updates (the base input).
+    """
 
     @abstractmethod
     def check_input(self, update: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Validate the base input with the keys of ``update`` replaced, and return it ready for ``prepare``.
+        """Apply ``update`` to the member's base input, validate the result, and return it in the form that
+        ``prepare`` expects.
 
         The update is untrusted: it never causes an import or a file read. It excludes ``tag`` and
         ``expires``, which the member handles.
@@ -157,7 +166,7 @@ class Pool(ABC):
 
     @abstractmethod
     def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
-        """Return the member's part in one decision, given a result of ``check_input``.
+        """Return the ``Bid`` that runs the mechanism for one decision, given a result of ``check_input``.
 
         Raises:
             NoDecision: if the member cannot take part with this input.

@@ -1,4 +1,4 @@
-"""Schedules of limits, and their acknowledged delivery to a member's device."""
+"""Schedules of usage limits, which a member retransmits to its device until the device acknowledges them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _RETRIES = 8
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """The limits that a device must follow, even if it never receives another message.
+    """The usage limits over time that a device must follow, even if it never receives another message.
 
     A device keeps the schedule with the highest revision. It answers every schedule that it receives with
     the id of the one that it keeps.
@@ -77,15 +77,18 @@ class ScheduleSender:
             self._issue(steps, self.schedule.revision + 1)
 
     def acknowledge(self, schedule_id: object) -> str | None:
-        """Handle the device's acknowledgement. Return the reason if it does not count."""
+        """Handle the device's acknowledgement of a schedule. Return None if it is accepted, and otherwise
+        the reason for rejecting it.
+        """
         if schedule_id == self.schedule.id:
             self.acknowledged, self.deadline, self._waiting_since = True, math.inf, math.inf
             return None
         if not isinstance(schedule_id, str) or not (match := _ID.fullmatch(schedule_id)):
             return "malformed-acknowledgement"
         if (revision := int(match[1])) >= self.schedule.revision:
-            # The device holds a schedule from an earlier process and ignores lower revisions. This happens
-            # if the ledger was lost and the clock was set back.
+            # The device holds a schedule from an earlier process and ignores lower revisions, so reissue the
+            # current schedule with a higher one. This happens if the ledger was lost and the clock was set
+            # back.
             self._issue(self.schedule.steps, revision + 1)
         return "stale-acknowledgement"
 

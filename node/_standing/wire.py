@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 WIRE = 1
-# The most decisions in one query or answer.
+# The maximum number of decisions in one query about the outcomes of votes, or in one answer.
 MOST_QUERIES = 16
 
 _NUMBER, _ID = shapes.integer(0, codec.COUNT_LIMIT), shapes.text(1, 160)
@@ -30,7 +30,7 @@ _OUTCOMES = shapes.many(shapes.row(_NUMBER, _ID, shapes.FLAG, shapes.TEXT), 0, M
 
 
 class WireMismatch(Exception):
-    """A message has another format number."""
+    """A received message uses a different version of the message format."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,9 @@ class Outcome:
 
 
 def is_catch_up(payload: bytes) -> bool:
-    """Return whether a direct message is a small map. Messages of a round are arrays."""
+    """Return whether a direct message is a query or answer about earlier decisions. These are encoded as
+    small maps, whereas the messages of protocol rounds are arrays.
+    """
     return b"\x80" <= payload[:1] <= b"\x8f"
 
 

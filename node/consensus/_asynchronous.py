@@ -20,7 +20,7 @@ from vicinal.node.protocol.in_rounds import newest
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
-Setup = tuple[int, int, Any]  # the number of agents, the diameter and the range of the inputs
+Setup = tuple[int, int, Any]  # The fields are the number of agents, the diameter and the input range.
 # The longest vector that can be averaged asynchronously without exceeding the message size limit. One message
 # may carry several arrays of this length: the minimum and maximum estimates of two rounds, the net value
 # transferred over a link, an average and the result.

@@ -26,11 +26,11 @@ Position = tuple[float, ...]
 # The agents check for progress after each observation interval. The first interval lasts this many rounds, or
 # more on graphs of large diameter.
 FIRST_INTERVAL = 256
-SAMPLES = 16  # how often an agent samples its iterate in each observation interval
+SAMPLES = 16  # An agent samples its iterate this many times in each observation interval.
 # Shrinking movement counts as progress. To qualify, the agents' iterates must travel less than this fraction
 # of the shortest distance travelled in any earlier observation interval.
 SHRINKAGE = 0.7
-PATIENCE = 2  # consecutive intervals without progress that make a stall
+PATIENCE = 2  # The iteration has stalled after this many consecutive intervals without progress.
 # An iterate that moves less than these thresholds is assumed to move only by rounding error. ROUNDING_DRIFT
 # applies to its net displacement, and ROUNDING_PATH to the total distance travelled. Both are per round and
 # relative to the iterate's magnitude.
@@ -142,9 +142,9 @@ class Progress:
             self._failures = 0
             return
         if not self.faltered and not rounding:
-            # Progress has failed for the first time, so the caller may switch to another iteration method.
-            # Forget the shortest distance travelled so far, so that the new method is not judged against the
-            # old one.
+            # This is the first observation interval without progress, so the caller may switch to another
+            # iteration method. Forget the shortest distance travelled so far, so that the new method is not
+            # judged against the old one.
             self._shortest = sys.float_info.max
         self.faltered = True
         self._failures += 1

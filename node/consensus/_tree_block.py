@@ -1,4 +1,5 @@
-"""The spanning tree of ``convergecast`` in arrays, for a block that holds the whole network.
+"""A vectorised election of the spanning tree that ``convergecast`` uses. It applies when one vectorised
+group of agents (a block) holds the whole network.
 
 The election takes the same rounds and gives the same tree as the per-agent protocol. No message leaves such a
 block, so the messages omit the aggregates. ``Tree.sum_behind`` computes them afterwards, bit for bit.
@@ -48,7 +49,8 @@ class Tree(Segments):
 
     def sum_behind(self, values: Vector) -> Vector:
         """Return, for each edge, the correctly rounded sum of the values of all agents beyond that edge."""
-        # Add exactly, as integer multiples of one power of two. Dividing Python integers rounds correctly.
+        # Make the sums exact by writing all values as integers over a common power-of-two denominator. Only
+        # the final division rounds, and Python rounds the quotient of two integers correctly.
         ratios = list(map(float.as_integer_ratio, values.tolist()))
         unit = max(denominator for _, denominator in ratios)
         sums = [numerator * (unit // denominator) for numerator, denominator in ratios]
@@ -63,13 +65,14 @@ class Tree(Segments):
 
 
 def elect_tree(edges: Edges) -> Generator[BlockMessages, Outside, Tree]:
-    """Elect the spanning tree of an undirected graph whose agents are all members, in ascending order of ids.
+    """Elect the spanning tree of an undirected graph. ``edges.members`` must list all agents of the graph,
+    in ascending order of id.
 
     Raises:
         Misaligned: if the graph is not connected.
     """
     count, receiver, sender = edges.count, edges.owner, edges.speaker
-    # Each agent's root and its distance from that root are stored as the one number root * count + distance.
+    # ``route`` encodes each agent's current root and its distance from that root as root * count + distance.
     parent, route, ready = np.arange(count), np.arange(count) * count, np.zeros(count, bool)
 
     def messages() -> BlockMessages:

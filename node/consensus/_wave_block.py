@@ -1,4 +1,4 @@
-"""Aggregate over a spanning tree whose agents all run in one process.
+"""Compute sums and maxima over a spanning tree whose agents all run in one process.
 
 The messages and results are those of ``run_wave``, bit for bit. Agents that only wait in a round cost almost
 nothing, so the time does not grow with the depth of the tree.

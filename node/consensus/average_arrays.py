@@ -44,7 +44,8 @@ class Averages(abc.ABC):
 
     kind: str
     private = False
-    # Returns the residuals of the round in which it was assigned. It may compute them on its first call.
+    # A function that returns the agents' residuals for the latest round. Storing a function lets the
+    # computation be deferred until the residuals are needed.
     _residual: Callable[[], Vector]
 
     def __init__(self, edges: Edges, x: Vector) -> None:
@@ -135,8 +136,9 @@ class Ratios(Averages):
         y, z, gain, more = self._mass.real, self._mass.imag, received.real, received.imag
         self.rounds += 1
         if z[z.argmin()] > ratio.LEAST and more[more.argmin()] > 0.0:
-            # Usually every agent has an estimate and receives new shares on every edge. The residuals then
-            # do not depend on earlier rounds, and can be computed when they are needed.
+            # This is the usual case: every agent has an estimate, and the running sums have grown on every
+            # edge. The residuals then do not depend on earlier rounds, and can be computed when they are
+            # needed.
             self.estimate, self._stands = y / z, None
             self._residual = _RatioResiduals(edges, gain, more, self.estimate)
             return
@@ -150,7 +152,9 @@ class Ratios(Averages):
 
 @dataclass(slots=True)
 class _RatioResiduals:
-    """A cached function that returns each agent's largest difference from a ratio that it received."""
+    """A callable that computes the residuals of ratio consensus on first use. An agent's residual is the
+    largest difference between its estimate and a ratio that it received from a neighbour.
+    """
 
     edges: Edges
     numerators: Vector

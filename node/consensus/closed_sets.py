@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# The work after which the search gives up, counted as branches explored times agents. Reaching this limit
-# takes a few seconds.
+# The search gives up when the number of explored branches times the number of agents reaches this limit.
+# That takes a few seconds.
 EFFORT = 400_000
 # The heuristic search finds candidate cuts by sorting the agents along eigenvectors of the graph's Laplacian.
 # It uses this many eigenvectors.

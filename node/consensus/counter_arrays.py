@@ -44,14 +44,16 @@ class TreeCounters:
 
     @classmethod
     def _of_tree(cls, tree: Tree) -> TreeCounters:
-        """Create the counters of all agents of a spanning tree."""
+        """Create the convergence counters for a vectorised group that holds all agents of ``tree``."""
         self = cls.__new__(cls)
         self._outside = ()
         self._connect(tree.parent, tree.neighbour[tree.downward], tree.where(tree.downward).sizes, tree.depth)
         return self
 
     def _connect(self, parents: Indices, children: Indices, sizes: Indices, depth: int) -> None:
-        """Set up the counters from each member's parent, children (concatenated) and number of children."""
+        """Initialise the convergence counters from the tree's structure. ``parents`` and ``sizes`` give
+        each agent's parent and number of children, and ``children`` concatenates all agents' children.
+        """
         self._parents, self._children, self._depth = parents, children, depth
         self._root = next(iter(np.flatnonzero(parents == np.arange(len(parents)))), None)
         self._with_children = np.flatnonzero(sizes)

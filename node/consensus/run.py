@@ -153,7 +153,7 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
 
 
 class _Averaging:
-    """Creates one agent's averaging protocol and stopping rule, and connects both to one stall detector. If
+    """A factory for one agent's averaging protocol and stopping rule, which share one stall detector. If
     the stopping tolerance is relative, both take the range of all agents' inputs into account.
     """
 

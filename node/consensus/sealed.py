@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.routes import Routes
 
 Record = tuple[Any, ...]
-Held = dict[AgentId, Any]  # one field of each agent's record
+Held = dict[AgentId, Any]  # maps each agent to one field of its commitment or revealed value
 DIGEST = hashlib.sha256().digest_size
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 
@@ -172,8 +172,8 @@ def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
     return hashlib.sha256(nonce + _text(agent, context, value)).digest()
 
 
-# Agents in one process verify the same commitments, so they share the hashes. Only integer values use the
-# cache, because equal floats or tuples can have different texts, as 0.0 and -0.0 do.
+# Cache the hashes, because all agents in one process verify the same commitments. Only integer values use the
+# cache. Floats or tuples can compare equal and yet need different hashes, as 0.0 and -0.0 do.
 _cached_seal = lru_cache(maxsize=1 << 13)(seal)
 
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 Numbers = tuple[float, ...]
-Partial = tuple[Numbers, ...]  # per coordinate, an exact sum stored as non-overlapping doubles
+Partial = tuple[Numbers, ...]  # Each coordinate's exact sum is stored as non-overlapping doubles.
 # What an agent tells its parent about its subtree: (sums, maxima, largest values of each input list, number
 # of agents, height, diameter).
 Account = tuple[Partial, Numbers, Partial, int, int, int]
@@ -174,7 +174,7 @@ def convergecast(
             steady=down[2] - round_ - 1 if down is not None and ready is not None else _LONG,
         )
         round_ += 1 + heard.skipped
-        if down is None and heard.said != said:  # repeated messages change nothing
+        if down is None and heard.said != said:  # skip the update if the messages are unchanged
             said = heard.said
             best = min([(r, h + 1, j) for j, (r, h, *_) in said.items()], default=(root, hops, parent))
             if best < (root, hops, parent):

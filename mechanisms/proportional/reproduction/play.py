@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 LIFE = "vicinal.mechanisms.proportional.agent:proportional"
-# The errors below which a run counts as having reached equilibrium. NEAR applies when players best-respond to
-# each other, and POSTED when they respond to posted prices.
+# A run counts as having reached equilibrium once its error is below one of these thresholds. NEAR applies
+# when players best-respond to each other, and POSTED when they respond to posted prices.
 NEAR, POSTED = 1e-6, 1e-7
 
 

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 
-BLOCK = 25_000  # numbers averaged at a time; five arrays of this length fit into a message
-MOST_RECORDED = 16  # longer vectors are recorded and displayed by their norm
+BLOCK = 25_000  # This many coordinates are averaged at a time; five such arrays fit into a message.
+MOST_RECORDED = 16  # A vector with more coordinates than this is recorded and displayed as its norm.
 # If the estimates stop converging while they differ by less than this fraction of the input range, the
 # difference is attributed to rounding.
 ROUNDING = 1e-10

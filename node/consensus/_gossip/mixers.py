@@ -82,8 +82,9 @@ class RunningSums(Mixer):
     broadcasts = False
 
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
-        # Each step gives part of this agent's weight to its neighbours. Stop when little is left, or an agent
-        # that receives nothing would keep so little that rounding errors dominate its estimate.
+        # Each step gives part of this agent's weight to its neighbours. Stop giving when little is left.
+        # Otherwise the weight of an agent that receives nothing would shrink until rounding errors dominate
+        # its estimate.
         if self.mass[-1] > 1e-3 * self._input[-1]:
             self.mass = self.mass / (1 + len(targets))
             for j in targets:
