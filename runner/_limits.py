@@ -1,4 +1,4 @@
-"""Estimate a run's memory and largest message, and refuse a run that cannot fit.
+"""Estimate a run's memory use and its largest message, and refuse a run that would exceed the limits.
 
 The constants are fitted to the measurements of benchmarks/memory.py. docs/limits.md states the rules.
 """
@@ -34,20 +34,23 @@ MIB = 1 << 20
 LOCKSTEP_FROM = 4096
 ADVICE = "use a smaller problem or more memory (see docs/limits.md)"
 
-# Bytes in the runner: each agent's configuration, report and result, and copies of the inputs' numbers.
+# The runner's memory use in bytes per agent, per edge and per number in the inputs. It covers each agent's
+# configuration, report and result, and the copies of the inputs.
 _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
-# Bytes on a virtual or real network: each agent's driver, and each neighbour's state. An edge also holds
-# encoded messages.
+# Memory use in bytes on a simulated or real network: for the driver that runs one agent, and for the state
+# that it keeps about one neighbour. The encoded messages on each edge need additional memory.
 _DRIVER, _NEIGHBOUR = 12_000, 7000
-# Bytes of an agent's MQTT connection, in its process and in the broker together.
+# The memory use of one MQTT connection in bytes, summed over the agent's process and the broker.
 _CONNECTION = 100_000
-# Private bytes of a forked agent process, which shares most of its pages with the others.
+# The unshared memory of a forked agent process, in bytes. Most of its pages are shared with the other agent
+# processes.
 _FORKED = 6 * MIB
-# Bytes of the broker and the fork server together, and bytes of the recorder.
+# Memory use in bytes: _SERVICES for the broker plus the fork server, and _RECORDER for the recorder.
 _SERVICES, _RECORDER = 70 * MIB, 80 * MIB
-# Bytes per value recorded in one round. The total is capped by the size of the writer's buffers.
+# Recording takes _RECORDED_VALUE bytes of memory for each value that is measured per round. The total is at
+# most _RECORD_BUFFERS, the size of the buffers for writing the measurements.
 _RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
-# Bytes per row of a record that is read whole.
+# Bytes of memory per row when all of a run's recorded measurements are loaded at once.
 _RECORD_ROW = 48
 
 
@@ -98,7 +101,9 @@ class Estimate:
 
 
 def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Execution:
-    """Return the execution that takes place: ``vicinal run`` steps a large virtual run in lockstep."""
+    """Return how a scenario will actually be executed. This differs from the request only for large
+    simulated runs, whose agents ``vicinal run`` steps in turn (lockstep) without a simulated network.
+    """
     calm = spec.faults is None and spec.synchrony.mode == "rounds"
     if asked.mode == "virtual" and asked.recorded and calm and size.agents >= LOCKSTEP_FROM:
         return Execution("lockstep")
@@ -106,9 +111,10 @@ def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Exe
 
 
 def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
-    """Return the footprint of a mechanism, by default the one that the scenario names."""
+    """Estimate a mechanism's memory use and message sizes. By default, use the scenario's mechanism."""
     mechanism = mechanism or plugins.family(spec.mechanism.name)
-    # The estimate of a bundled mechanism need not hold for a user's subclass, which may replace the protocol.
+    # A user's subclass of a built-in mechanism may replace the protocol, so do not rely on an estimate that
+    # it inherits.
     inherited = mechanism._bundled and _sizes.is_bundled(mechanism.estimate_footprint)
     if inherited and not _sizes.is_bundled(type(mechanism)):
         return Footprint()
@@ -116,13 +122,15 @@ def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism |
 
 
 def runner_memory(size: ProblemSize, footprint: Footprint) -> int:
-    """Estimate the bytes for configuring the agents and evaluating their results."""
+    """Estimate the runner's memory use, in bytes, for configuring the agents and evaluating their results."""
     generic = _RUNNER_AGENT * size.agents + _RUNNER_EDGE * size.edges + _RUNNER_NUMBER * size.numbers
     return generic + footprint.process + footprint.judge
 
 
 def host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int) -> int:
-    """Estimate the bytes of agents that share a process on a network and receive on ``edges`` edges."""
+    """Estimate the memory use, in bytes, of ``agents`` networked agents that share one process and have
+    ``edges`` incoming edges in total.
+    """
     inputs = _RUNNER_NUMBER * size.numbers // max(1, size.agents)
     each = footprint.agent + _DRIVER + inputs
     return footprint.process + agents * each + edges * (_NEIGHBOUR + 3 * footprint.first_message // 2)
@@ -176,7 +184,8 @@ def screen(
     warn: Callable[[str], None] | None = None,
     mechanism: Mechanism | None = None,
 ) -> None:
-    """Raise ``TooLarge`` if a run cannot fit. Call ``warn`` if it may fit but probably does not.
+    """Raise ``TooLarge`` if a run is certain to exceed a limit on memory or size. Call ``warn`` if it will
+    probably, but not certainly, run out of memory.
 
     ``unbuilt`` is the estimated memory of the parts of the scenario that are not yet loaded.
     """
@@ -194,7 +203,8 @@ def screen(
         )
         if asked.mode in ("lockstep", "virtual"):
             raise _sizes.TooLarge(text)
-        if warn is not None:  # a separate recorder drops the rounds, and the run continues
+        # A recorder in a separate process drops oversized measurements, so the run can continue.
+        if warn is not None:
             warn(f"the record will be incomplete: {text}")
     doubt, loading = None, _sizes.loading_memory(size)
     for limit in _sizes.read_limits():
@@ -213,7 +223,8 @@ def screen(
 
 
 def screening(execution: Execution, *, again: bool = False) -> AbstractContextManager[None]:
-    """Return a context in which loading a scenario raises ``ScenarioError`` if it could not be executed.
+    """Return a context manager within which loading a scenario raises ``ScenarioError`` if the scenario is
+    too large to execute.
 
     The private inputs are considered only with ``again``. Otherwise call ``require`` after loading.
     """
@@ -221,7 +232,9 @@ def screening(execution: Execution, *, again: bool = False) -> AbstractContextMa
 
 
 def require(loaded: LoadedScenario, execution: Execution, warn: Callable[[str], None] | None = None) -> None:
-    """Raise ``UserError`` if a loaded scenario exceeds the limit on memory, messages or the record."""
+    """Raise ``UserError`` if a loaded scenario exceeds the limit on memory, message size or the number of
+    values recorded per round.
+    """
     size = _sizes.measure_size(loaded.graph, loaded.private)
     try:
         screen(execution, loaded.spec, size, 0, warn, loaded.family)

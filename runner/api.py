@@ -345,8 +345,11 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
 
 
 def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
-    """Merge the chunks of a finished run's record, and return the measurements for judging the run."""
-    # A judge written by the user receives every stored round, because it may depend on all of them.
+    """Merge the chunk files that hold a finished run's measurements. Return the measurements that are
+    needed to evaluate the run.
+    """
+    # If the user wrote the mechanism's evaluation code (``judge``), load every stored round, because that
+    # code may depend on all of them.
     whole = not loaded.family.judge.__module__.startswith("vicinal.")
     try:
         parquet.merge(run_dir, thin=loaded._thins_record)

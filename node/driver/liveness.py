@@ -64,7 +64,8 @@ class Liveness:
         self._heard: dict[AgentId, float] = {}
         self._since: dict[AgentId, float] = {}  # suspected neighbour -> time of first suspicion
         self._looked = self._myself = now
-        self._longest = 0.0  # the longest gap between messages that ended since the last check
+        # The longest silence of a neighbour, among the silences that have ended since the last check.
+        self._longest = 0.0
         self._mates: frozenset[AgentId] = frozenset()
         self._silences = DurationEstimate()
         self.sheltered = not self._peers

@@ -81,9 +81,9 @@ class Neighbours:
         self.liveness = Liveness(self.everybody, now, pace, part.grace)
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._since = math.inf  # the time of this agent's first announcement
-        self._left: set[AgentId] = set()  # neighbours that have left permanently
-        # A neighbour may exclude this agent from the computation while this agent still includes it. Maps
-        # each such neighbour to the time at which this agent first noticed.
+        self._left: set[AgentId] = set()  # These neighbours have left permanently.
+        # A neighbour may exclude this agent from the computation while this agent still includes it. This
+        # field maps each such neighbour to the time at which this agent first noticed the exclusion.
         self._shunned: dict[AgentId, float] = {}
         self._dropped_at: dict[AgentId, float] = {}
         self._settle()

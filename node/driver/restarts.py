@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 # An agent that restarts at epoch 0 can still catch up: even at ten restarts per second, an honest network
 # needs over a day to get this far.
 FAR = 1 << 20
-# The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST is
-# more than a series of crashes causes. A refused restart is requested again by the neighbour's next
-# heartbeat.
+# The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST
+# exceeds the number of restarts that a series of crashes would cause. A refused restart is requested again by
+# the neighbour's next heartbeat.
 BURST, EVERY = 32, HEARTBEAT
 
 

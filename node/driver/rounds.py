@@ -43,9 +43,10 @@ class RoundSynchroniser(Synchroniser):
         self._now: dict[AgentId, Message] = {}
         self._next: dict[AgentId, Message] = {}
         self._said_at = -math.inf
-        self._repeated: dict[AgentId, float] = {}  # neighbour -> time of the last retransmission to it
-        # Maps each neighbour to the time at which it was asked to retransmit, or to NaN if it was asked more
-        # than once. This field and the next are reset in every round.
+        # This field maps each neighbour to the time of this agent's last retransmission to it.
+        self._repeated: dict[AgentId, float] = {}
+        # This field maps each neighbour to the time at which it was asked to retransmit, or to NaN if it was
+        # asked more than once. Both this field and `_overdue` are reset in every round.
         self._asked: dict[AgentId, float] = {}
         self._overdue: set[AgentId] = set()  # neighbours known to have sent this round's message
 

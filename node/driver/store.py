@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
 VERSION = 3
 _LOG_VERSION = 2
-_HEAD = struct.Struct("<II")  # the header of each file entry: its length and its CRC-32
-# The size limit of one log entry, in bytes. An entry holds one round's messages, each at most
-# codec.SIZE_LIMIT.
+_HEAD = struct.Struct("<II")  # Each file entry begins with its length and its CRC-32.
+# A log entry may have at most this many bytes. It holds one round's messages, each of which has at most
+# codec.SIZE_LIMIT bytes.
 ENTRY_LIMIT = 1 << 28
 
 

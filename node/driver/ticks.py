@@ -91,7 +91,9 @@ class TickSynchroniser(Synchroniser):
             self._unlogged.discard(j)
 
     def remember(self, saved: StoredState) -> None:
-        """Add each neighbour's newest message to a snapshot, since the log holds only later messages."""
+        """Add each neighbour's newest message to a crash-recovery snapshot. The message log cannot supply
+        these messages, because it holds only those that arrive after the snapshot.
+        """
         saved.newest = tuple(self._newest[j].raw for j in sorted(self._newest))
 
     def said(self, now: float) -> None:

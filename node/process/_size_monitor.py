@@ -28,15 +28,16 @@ if TYPE_CHECKING:
 INTERVAL = 1.0
 # An agent is stalled if it completes no round during this many checks.
 STALLED = 3
-# Seconds to wait for the broker during a test, and before repeating an inconclusive test.
+# Seconds to wait for the broker when testing its size limit. This is also the pause before an inconclusive
+# test is repeated.
 TIMEOUT = 10.0
-# A stall alone triggers no test for messages of up to this many bytes. Otherwise every process of a large,
-# slow run would open an extra connection.
+# A stall triggers a test of the broker's size limit only if a message had more than this many bytes. Without
+# this threshold, every process of a large, slow run would open an extra connection for the test.
 SMALL = 512
 
 
 class SizeMonitor:
-    """A monitor for the connections of one process.
+    """A monitor that checks whether the broker's size limit blocks the messages of one process.
 
     Args:
         start: the process's start message.
@@ -46,10 +47,10 @@ class SizeMonitor:
     def __init__(self, start: Mapping[str, Any], warn: Callable[[str], None]) -> None:
         login = start["shared"] or start["agents"][0]["access"]
         address = Address.at(start.get("direct") or start["broker"], login["user"], login["password"])
-        # Test with gmqtt, which notices each disconnection at once.
+        # Send test messages with the gmqtt client library, which notices each disconnection at once.
         self._probe = BrokerProbe(address, "gmqtt", f"{start['run']}/", TIMEOUT)
         self._warn = warn
-        self._delivered = 0  # the largest payload that passed a test
+        self._delivered = 0  # size of the largest test message that the broker delivered
         self._unrecorded: set[str] = set()  # telemetry topics that have caused a warning
 
     async def watch(self, connections: Sequence[tuple[Connection, Sequence[HostedDriver]]]) -> None:
@@ -60,7 +61,8 @@ class SizeMonitor:
             for (connection, players), rounds in zip(connections, histories, strict=True):
                 rounds.append(min(p.driver.round for p in players))
                 stalled = rounds.count(rounds[-1]) > STALLED
-                # Asynchronous agents advance without messages, so they never appear stalled.
+                # Always check asynchronous agents. They advance even if no message arrives, so they never
+                # appear stalled.
                 if stalled or connection._unstable or players[0].driver.free:
                     finished = all(p.driver.state in (LINGERING, GONE) for p in players)
                     await self._check(connection, finished=finished)
@@ -70,7 +72,8 @@ class SizeMonitor:
         size, topic = max(sent, default=(0, ""))
         if size <= max(self._delivered, 0 if connection._unstable else SMALL):
             return
-        # Test on an unused topic of the same length, because packet limits count the topic too.
+        # Send the test message on an unused topic that is as long as the real one, because the topic counts
+        # towards the broker's limit on packet size.
         probe = replace(self._probe, topic=(self._probe.topic + secrets.token_hex(len(topic)))[: len(topic)])
         try:
             limit = await probe.find_size_limit(size)

@@ -23,7 +23,8 @@ RETRY = (0.05, 1.0)
 PATIENCE = (5.0, 40.0)
 # The timeout, in seconds, for subscribing to topics again in order to fetch their retained messages.
 ASK_TIMEOUT = 1.0
-# A connection is unstable after this many losses in a row, each within this many seconds of reconnecting.
+# A connection counts as unstable if it is lost _UNSTABLE_LOSSES times in a row, each time within
+# _STABLE_SECONDS of reconnecting.
 _UNSTABLE_LOSSES, _STABLE_SECONDS = 3, 10.0
 
 

@@ -21,7 +21,8 @@ from vicinal.node.protocol.protocol import Heard, Protocol, Say
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Flags, Vector
 
-# A function that returns one round's measurements as arrays: name -> one value per member of a block.
+# A function that returns one round's measurements for a group of agents. It maps the name of each measured
+# quantity to an array with one value per agent.
 _Measure = Callable[[], Mapping[str, "Vector"]]
 
 
@@ -40,9 +41,10 @@ class BlockMessages:
     says: Mapping[AgentId, Say]
     private: Collection[AgentId] = ()
     shared: bool = False
-    # Optionally, the members' ``Say.record`` as arrays in the order of ``says``, which are recorded faster.
-    # The function must stay valid after its round, and give the same names in consecutive rounds.
-    # ``dict`` itself means that no member has a record.
+    # An optional function that returns the agents' measurements (``Say.record``) as arrays, in the order of
+    # ``says``. Arrays are faster to record than each agent's separate values. The function must stay valid
+    # after its round, and must return the same names in consecutive rounds. Pass the built-in ``dict`` to
+    # indicate that no agent has measurements.
     _measure: _Measure | None = None
 
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def _join_quadratics(specs: Collection[Mapping[str, Any]]) -> Quadratic | None:
-    """Join the descriptions of n quadratic utilities of K goods into one utility of n K goods.
+    """Combine n agents' quadratic utilities, each over K goods, into a single utility over n * K goods.
 
     One array operation on the result then serves all agents. Return None unless all utilities are valid,
     strictly concave separable quadratics without bounds.
@@ -45,7 +45,8 @@ class UtilityBatch:
         numbered = list(enumerate(utilities.items()))
         quadratic = [(k, v) for k, (_, v) in numbered if type(v) is Quadratic]
         self._others = [(k, i, v) for k, (i, v) in numbered if type(v) is not Quadratic]
-        # If all utilities are quadratic, as is usual, a slice avoids the cost of indexing.
+        # Select the rows of the agents with quadratic utilities. Usually these are all rows, and a slice is
+        # then faster than an index array.
         self._rows = np.array([i for i, _ in quadratic]) if self._others else np.s_[:]
         shape = (len(quadratic), numbered[0][1][1].goods)
         self._theta = np.array([v.theta for _, v in quadratic]).reshape(shape)

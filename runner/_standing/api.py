@@ -48,12 +48,16 @@ class StandingAgent:
 
     @property
     def schedule(self) -> Schedule:
-        """The limits that the owner's device must follow. They are empty without fallback shares."""
+        """The usage limits over time that the owner's device must obey. The limits are empty if the
+        network defines no fallback shares (the amounts that members may use when a decision fails).
+        """
         return self._service.member.schedule
 
     @property
     def problems(self) -> dict[str, str]:
-        """The current problems by subject, such as an unreachable broker or a neighbour with other rules."""
+        """A description of each current problem, keyed by what it concerns. Examples are an unreachable
+        broker and a neighbour that is configured with different rules.
+        """
         return dict(self._service.problems)
 
     def set_input(self, update: Mapping[str, Any] | None = None, /, **keys: Any) -> int:

@@ -21,7 +21,9 @@ _KEYS = ("member", "user", "password")
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A broker user. Only an agent's login has a ``member``, which names the member that the agent runs."""
+    """The name and password of a broker user. In an agent's login, ``member`` names the network member
+    that the agent acts for; in other logins it is None.
+    """
 
     user: str
     password: str = field(repr=False)
@@ -45,7 +47,7 @@ def read_login(path: Path) -> Login:
         _, data = read(path)
     except OSError as error:
         raise UserError(f"{path}: cannot be read ({error.strerror}); expected a login file") from None
-    except ScenarioError:  # its text quotes the faulty line, which may hold the password
+    except ScenarioError:  # hide this error: it quotes a line that may hold the password
         raise UserError(f'{path}: not TOML; expected lines such as user = "agent-b", with quotes') from None
     for key, value in data.items():
         if key not in _KEYS:

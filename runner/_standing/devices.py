@@ -1,4 +1,4 @@
-"""Pass schedules to an owner's devices, and collect their acknowledgements."""
+"""Pass schedules of usage limits to an owner's devices, and collect the devices' acknowledgements."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 
 
 class Devices:
-    """A device behind a Python callback, a device on MQTT, both, or neither.
+    """The devices that must obey a member's usage limits. One device can be attached through a Python
+    callback and one over MQTT; both are optional.
 
     Args:
         callback: the owner's ``on_schedule``, or None. Returning acknowledges the schedule.
@@ -42,7 +43,7 @@ class Devices:
 
     @property
     def attached(self) -> bool:
-        """Whether the agent must wait for acknowledgements."""
+        """Whether any device is attached, in which case the agent must wait for its acknowledgements."""
         return bool(self._held)
 
     def offer(self, schedule: Schedule) -> None:
@@ -71,7 +72,9 @@ class Devices:
                 self._record("callback", schedule.id)
 
     async def _apply(self, callback: Callable[[Schedule], object], schedule: Schedule) -> bool:
-        """Call the callback and return whether it succeeded. The member offers a failed schedule again."""
+        """Pass a schedule to the owner's callback, and return whether the call succeeded. After a failure,
+        the member offers the schedule again.
+        """
         self._held["callback"] = problem = None
         limit = asyncio.timeout(self._timeout)
         try:

@@ -23,7 +23,9 @@ _SILENCE = 5.0
 
 
 class _FixedGate(Gate):
-    """Keeps connection attempts short. In a long one, TCP would notice late that the network is back."""
+    """A limiter of connection attempts whose timeout stays short. During a long attempt, TCP would be slow
+    to notice that the network has recovered.
+    """
 
     def took(self, seconds: float) -> None:
         """Leave the timeout unchanged."""
@@ -53,7 +55,8 @@ class BrokerLink(Connection):
         on_ready: Callable[[], None],
         on_problem: Callable[[str | None], None],
     ) -> None:
-        # The client id is random, because any user who knows it could displace this connection.
+        # Use a random client id. Any broker user who knew the id could connect with it, and the broker would
+        # then close this connection.
         super().__init__(client, address, secrets.token_hex(9), self._receive)
         self._deliver, self._heard = on_message, False
         self.attempted = asyncio.Event()
@@ -82,7 +85,8 @@ class BrokerLink(Connection):
                     await asyncio.sleep(_RETRY)
 
     async def stay_subscribed(self) -> None:
-        """Subscribe after each connection and each ``update_subscriptions``, until cancelled.
+        """Subscribe to the needed topics whenever the connection opens or ``update_subscriptions`` is
+        called. Run until cancelled.
 
         NATS refuses the topics of a neighbour that was removed or is not yet admitted, but grants the other
         topics of the same request. The agent must go on with those.
@@ -106,12 +110,15 @@ class BrokerLink(Connection):
                     self._outdated.set()
 
     def update_subscriptions(self, renew: Sequence[str]) -> None:
-        """Subscribe to new topics, and again to ``renew``, which the broker may have revoked meanwhile."""
+        """Subscribe to any newly needed topics. Also resubscribe to the topics in ``renew``, because the
+        broker may have revoked those subscriptions.
+        """
         self._subscribed.difference_update(renew)
         self._outdated.set()
 
     async def _keep_while_responsive(self) -> None:
-        """Keep the connection until the broker stops answering, then drop it. Raise the errors of ``keep``.
+        """Maintain the connection until the broker stops answering, then drop it. Exceptions from
+        ``Connection.keep`` propagate to the caller.
 
         A failed router or cable does not close the connection, and the MQTT keep-alive would take a minute.
         """
@@ -143,7 +150,9 @@ class BrokerLink(Connection):
                     await silent.close()
 
     async def _probe(self) -> bool:
-        """Return False if the connection is open, but the broker does not answer a repeated subscription."""
+        """Test whether a silent broker still responds, by repeating a subscription. Return False only if
+        the connection is open and no answer arrives.
+        """
         losses = self.losses
         try:
             if not self._heard:

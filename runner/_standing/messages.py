@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Vector
     from vicinal.node._standing.schedule import Schedule
 
-# The format number in the agent's JSON objects. Adding a key does not change it.
+# The format version of the JSON objects that the agent publishes. Adding a key needs no new version.
 FORMAT = 1
 # The maximum size of a message from the owner, in bytes.
 MAX_BYTES = 65_536
@@ -21,12 +21,14 @@ VECTORS = ("share", "limit", "fallback", "price")
 
 
 def encode(data: Any) -> bytes:
-    """Return a value as JSON. An object gets the format number as its first key."""
+    """Encode a value as JSON. If the value is a dict, insert the format version as its first key."""
     return json.dumps({"format": FORMAT, **data} if isinstance(data, dict) else data).encode()
 
 
 def unwrap(vector: Vector | None) -> float | list[float] | None:
-    """Return a number for one resource, a list for several, and None for none."""
+    """Convert a vector with one entry per resource to JSON data. Return a number if it has one entry, a
+    list if it has several, and None if it is empty.
+    """
     if not vector:
         return None
     return vector[0] if len(vector) == 1 else list(vector)
@@ -45,7 +47,8 @@ def schedule_data(schedule: Schedule) -> dict[str, Any]:
 
 
 def parse_input(payload: bytes) -> dict[str, Any]:
-    """Parse a message that changes the input. An empty message is an empty object.
+    """Parse an owner's message that changes the agent's private input. Treat an empty message as an empty
+    JSON object.
 
     Raises:
         ValueError: if the message is too large or not a JSON object.

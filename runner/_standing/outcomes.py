@@ -1,4 +1,4 @@
-"""Select the numbers of a decision that figures, pages and summaries show."""
+"""Select the values from a decision to show in figures, web pages and summaries."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 PRICE, PAYMENT = "price", "payment"
-# The most entries that are taken from a list whose entries have no names.
+# If the entries of a list in a result have no names, at most this many of them are shown.
 _MOST_UNNAMED = 8
 
 
 def extract_outcome(decision: Decision) -> dict[str, float]:
-    """Return the outcome of a decision without fallback shares, by name. It is empty unless confirmed.
+    """Return a decision's allocation, price and payment as named numbers, or an empty dict if the decision
+    is not confirmed. This is for networks that define no fallback shares of a resource.
 
     If the result names only the leading entries of its allocation, the others are left out.
     """

@@ -19,14 +19,16 @@ if TYPE_CHECKING:
     from vicinal.node.process.connection import Connection
 
 ONLINE, OFFLINE = b"online", b"offline"
-# At most one input message is processed in this many seconds. The newest _BACKLOG messages wait their turn.
+# The agent processes at most one input message every _INPUT_PAUSE seconds. It queues up to _BACKLOG messages,
+# and drops the oldest when the queue is full.
 _INPUT_PAUSE, _BACKLOG = 0.05, 4
-# The longest time in seconds for which the published limit may be wrong after the system clock has jumped.
+# The device's usage limit is recomputed at least this often, in seconds. This bounds how long the published
+# limit can be wrong after the system clock jumps.
 _CLOCK_CHECK = 1.0
 
 
 class OwnerTopics:
-    """The agent's side of one owner's topics.
+    """The handler of the MQTT topics through which an agent communicates with its owner.
 
     Args:
         topics: the names of the topics.
@@ -86,7 +88,8 @@ class OwnerTopics:
         self._connection.publish(self._topics.availability, ONLINE, retain=True)
 
     def prepare_answer(self) -> Callable[..., None]:
-        """Return a function that publishes the answer to the newest input, given as keyword arguments.
+        """Return a function that publishes the reply to the owner's newest input. The function takes the
+        reply's fields as keyword arguments.
 
         A valid input is answered only once it is on disk. That answer must not replace one to a later input.
         """
@@ -104,24 +107,31 @@ class OwnerTopics:
         self._retain(self._topics.problems, {"problems": dict(problems)})
 
     def publish_decision(self, decision: Decision) -> None:
-        """Publish a decision. A late confirmation is not retained, since a newer decision may exist."""
+        """Publish a decision as a retained message. A decision that was confirmed late is published
+        without the retain flag, so that it cannot replace a newer one.
+        """
         data = messages.decision_data(decision)
         if decision.late:
             self._connection.publish(self._topics.decision, messages.encode(data))
         else:
             self._retain(self._topics.decision, data)
         if self._online:
-            # On NATS, a client that subscribes while a retained message is being stored never receives it.
+            # Repeat the "online" message. On NATS, a client that subscribes while a retained message is being
+            # stored never receives that message.
             self._connection.publish(self._topics.availability, ONLINE, retain=True)
 
     def publish_schedule(self, schedule: Schedule) -> None:
-        """Publish a schedule, and from now on its limit whenever that changes."""
+        """Publish a schedule of usage limits. From then on, also publish the current limit whenever it
+        changes.
+        """
         self._retain(self._topics.schedule, messages.schedule_data(schedule))
         self._schedule = schedule
         self._follow(schedule)
 
     def close(self) -> None:
-        """Publish the lowest remaining limit, which stays valid without the agent, and go offline."""
+        """Publish the lowest usage limit in the rest of the schedule, and announce that the agent is
+        offline. That limit remains safe for the device after the agent has stopped.
+        """
         if self._limit_timer is not None:
             self._limit_timer.cancel()
         if self._schedule is not None:
@@ -132,7 +142,7 @@ class OwnerTopics:
         self._connection.publish(self._topics.availability, OFFLINE, retain=True)
 
     def _follow(self, schedule: Schedule) -> None:
-        """Publish the schedule's current limit, and set a timer for its next step."""
+        """Publish the schedule's current limit, and set a timer for the next change of that limit."""
         if self._limit_timer is not None:
             self._limit_timer.cancel()
         now = time.time()

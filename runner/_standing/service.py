@@ -50,7 +50,7 @@ class OwnerSettings:
 
 
 class AgentService:
-    """Does all input and output for one ``Member``.
+    """The service that performs all I/O for one ``Member``, the state machine that makes decisions.
 
     Attributes:
         member: the state machine that makes the decisions.
@@ -100,7 +100,8 @@ class AgentService:
         )
 
     async def start(self, version: tuple[int, ...]) -> None:
-        """Start, and return once each broker is connected or found unreachable, or the service has stopped.
+        """Start the service. Return once every broker is either connected or known to be unreachable, or
+        earlier if the service stops.
 
         Args:
             version: the ``file_version`` of the network file from before it was read.
@@ -138,7 +139,9 @@ class AgentService:
         return first
 
     def _make_links(self) -> list[BrokerLink]:
-        """Return the connection to the network's broker, followed by that to the home broker, if any."""
+        """Return a list of broker connections: first to the network's shared broker, then to the owner's
+        own (home) broker if there is one.
+        """
         client, login, home = self._network.spec.broker.client, self._settings.login, self._settings.home
         shared = BrokerLink(
             client,
@@ -180,7 +183,8 @@ class AgentService:
         self.member.reconnected()
 
     def _call(self, action: Callable[..., object], *arguments: object) -> None:
-        """Run an event handler that uses the member, then update the timer.
+        """Run an event handler that acts on the member's state machine, then adjust the timer to the
+        member's next deadline.
 
         An exception stops the service and is raised to the owner. The event loop would only log it.
         """
@@ -190,7 +194,7 @@ class AgentService:
             action(*arguments)
         except Exception as error:
             self._stop(error)
-        if not self._timer_outdated:  # update it once for all the messages that arrive together
+        if not self._timer_outdated:  # update the timer only once per batch of messages
             self._timer_outdated = True
             self._loop.call_soon(self._set_timer)
 
@@ -204,7 +208,8 @@ class AgentService:
                 return
             self._timer.cancel()
         self._timer_deadline = deadline
-        # uvloop rounds delays to milliseconds, so a shorter one would spin until the deadline.
+        # Wait at least 1 ms. uvloop rounds delays to milliseconds, so a shorter delay would cause a busy loop
+        # until the deadline.
         self._timer = self._loop.call_later(max(deadline - time.monotonic(), 0.001), self._tick)
 
     def _tick(self) -> None:
@@ -237,7 +242,10 @@ class AgentService:
         self._report_fallback()
 
     def _report_fallback(self) -> None:
-        """Publish the largest fallback share that may be in use, which ``vicinal network`` checks."""
+        """Publish the largest fallback share (the amount allowed when a decision fails) that this member
+        may still be using. ``vicinal network`` checks this report before it raises the share or removes
+        the member.
+        """
         assigned = self._network.config.fallback_of(self._settings.member)
         share = list(map(max, self.member.reserved, assigned))
         report = messages.encode({"revision": self._network.revision, "fallback": share})
@@ -246,7 +254,7 @@ class AgentService:
             self._links[0].publish(self._topics.fallback, report, retain=True)
 
     def _set_problem(self, subject: str, text: str | None) -> None:
-        """Log and publish a new problem, or with ``text=None`` the end of one."""
+        """Log and publish a new problem. If ``text`` is None, report that the problem is resolved."""
         if self.problems.get(subject) == text:
             return
         if text is None:

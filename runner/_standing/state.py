@@ -47,7 +47,7 @@ def file_version(path: Path) -> tuple[int, ...]:
 
 
 class WriterThread:
-    """Runs blocking jobs one after another, so that a slow disk does not stall the event loop."""
+    """A thread that runs blocking jobs in sequence, so that a slow disk does not stall the event loop."""
 
     def __init__(self) -> None:
         self._executor = ThreadPoolExecutor(1, "vicinal-ledger")

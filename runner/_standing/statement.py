@@ -26,7 +26,9 @@ _ROUNDING = 1e-9
 
 @dataclass
 class Totals:
-    """One member's number of decisions by status, and its confirmed (due) and unconfirmed payments."""
+    """The totals of one member's ledger: the number of decisions with each status, and the sums of the
+    confirmed (``due``) and unconfirmed (``pending``) payments.
+    """
 
     confirmed: int = 0
     unconfirmed: int = 0
@@ -61,7 +63,9 @@ class Comparison:
     conflicts: list[str] = field(default_factory=list)
 
     def add_interval(self, entries: Mapping[str, Decision]) -> None:
-        """Compare the members' entries for one interval. Each part of a split network has its own id."""
+        """Compare the members' ledger entries for one time interval. Entries are grouped by decision id,
+        because each part of a partitioned network makes its own decision.
+        """
         used = [math.fsum(column) for column in zip(*(each.limit for each in entries.values()), strict=True)]
         self.peak = tuple(map(max, used, self.peak or used))
         witnesses = {each.id: member for member, each in entries.items() if each.status == "confirmed"}
@@ -71,7 +75,9 @@ class Comparison:
             self.conflicts += [f"decision {name}: {text}" for text in self._compare(voters, witness)]
 
     def _compare(self, voters: Mapping[str, Decision], witness: str) -> Iterator[str]:
-        """Yield the contradictions among the entries for one decision, which ``witness`` has confirmed."""
+        """Yield the contradictions among the members' ledger entries for one decision. ``witness`` is a
+        member that recorded the decision as confirmed.
+        """
         confirmed = voters[witness]
         verdicts = [each.verdict for each in voters.values() if each.verdict]
         for member, each in voters.items():
@@ -95,7 +101,8 @@ class Comparison:
 
 
 class Statement:
-    """The entries of several ledgers whose intervals start in ``[since, until)``, in Unix time.
+    """A combined view of several members' ledgers. It covers the decisions whose time intervals start in
+    ``[since, until)``, given in Unix time.
 
     ``totals`` and ``comparison`` are complete once ``read`` is exhausted.
     """
@@ -125,7 +132,9 @@ class Statement:
 
 
 def find_ledgers(path: Path) -> list[Path]:
-    """Return the ledger of a state folder, or those of the state folders in a folder such as a study's."""
+    """Return the paths of the ledgers in a folder. The folder is either one agent's state folder or a
+    parent of several, such as the output of a simulated study.
+    """
     if os.path.isfile(path / LEDGER):
         return [path / LEDGER]
     try:
@@ -136,7 +145,8 @@ def find_ledgers(path: Path) -> list[Path]:
 
 @contextlib.contextmanager
 def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
-    """Open ledger files, state folders or folders of state folders for reading.
+    """Open ledgers for reading. Each path is a ledger file, an agent's state folder, or a folder that
+    contains state folders.
 
     Raises:
         UserError: if one cannot be read, or they do not belong to different members of one network.

@@ -1,1 +1,3 @@
-"""Studies: a standing network that is simulated over a table of inputs, then checked and summarised."""
+"""Run studies. A study simulates a standing (continuously running) network with inputs from a table, then
+checks and summarises the network's decisions.
+"""

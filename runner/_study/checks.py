@@ -1,4 +1,6 @@
-"""Check a study against the guarantees of standing networks, from its devices and its ledgers."""
+"""Check that a simulated standing network kept its guarantees, using the devices' usage limits and the
+members' ledgers.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.runner._study.history import History
     from vicinal.runner._study.simulation import Study
 
-# The relative error allowed in a sum of limits.
+# The relative rounding error allowed in the sum of the devices' usage limits.
 _ROUNDING = 1e-12
 
 
@@ -69,7 +71,9 @@ def _check_agreement(history: History) -> StudyCheck:
 def _check_bound(
     study: Study, name: str, ratios: NDArray[np.float64], claim: str, subject: str
 ) -> StudyCheck:
-    """Check that a measurement is within its tolerance in every interval, given the ratios of the two."""
+    """Check that a measurement is within its tolerance in every time interval. ``ratios`` holds the
+    measurement divided by the tolerance for each interval.
+    """
     k = int(np.nanargmax(ratios))
     if ratios[k] <= 1:
         return StudyCheck(name, True, claim)
@@ -95,7 +99,8 @@ def _check_progress(study: Study, history: History) -> StudyCheck:
 
 def _check_demands(study: Study, history: History) -> StudyCheck:
     config, faults = study.network.config, []
-    least = config.step * config.interval / 3600  # the energy of one step in one interval
+    # Ignore shortfalls up to the energy that one rounding unit of shares delivers in one interval.
+    least = config.step * config.interval / 3600
     if short := [
         f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > least
     ]:

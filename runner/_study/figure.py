@@ -1,4 +1,6 @@
-"""Plot a study over time: limits, capacities and prices, or the outcome of a network without them."""
+"""Plot a simulated standing network over time. The plot shows usage limits, capacities and prices if the
+members share resources, and the mechanism's outcomes otherwise.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.runner._study.history import History
     from vicinal.runner._study.simulation import Study
 
-# Black is reserved for the capacity. Members beyond these colours are drawn in grey.
+# The members' colours exclude black, which marks the capacity. If there are more members than colours, the
+# remaining members are drawn in grey.
 _COLOURS = (*(colour for colour in canvas.PALETTE if colour != "#000000"), "#F0E442", "#882255")
 _OTHERS = "#b0b0b0"
 _MOST_PANELS = 4
@@ -34,7 +37,7 @@ def draw_study(study: Study, history: History, path: Path) -> None:
     """
     config = study.network.config
     if config.size:
-        # Prefer the resources that were scarce for longest.
+        # If not all resources fit in the figure, show those that had a positive price for longest.
         shown = sorted(np.argsort(-(history.prices > 0).sum(axis=0), kind="stable")[:_MOST_PANELS].tolist())
         heights, omitted = [2.4, 1.1] * len(shown), config.size - len(shown)
     else:
@@ -66,7 +69,7 @@ def _select_outcomes(history: History) -> list[str]:
 
 
 class _StudyPlot:
-    """Draws panels that share a time axis, the members' colours and one legend."""
+    """A helper that draws a figure's panels with a common time axis, colour scheme and legend."""
 
     def __init__(self, study: Study, history: History) -> None:
         self._study, self._history = study, history
@@ -80,7 +83,7 @@ class _StudyPlot:
         self._legend: dict[str, Any] = {}
 
     def draw_limits(self, axes: Any, resource: int) -> None:
-        """Stack the members' limits of one resource below its capacity."""
+        """Draw the members' usage limits for one resource as stacked areas, and its capacity as a line."""
         config, limits = self._study.network.config, self._study.limits[:, :, resource]
         layers = [(self._study.members[k], colour, limits[:, k]) for k, colour in self._colours.items()]
         if self._rest:
@@ -126,7 +129,9 @@ class _StudyPlot:
             self._legend[self._study.members[k]] = line
 
     def finish(self, figure: Any, panels: Sequence[Any]) -> None:
-        """Mark the intervals that a member did not confirm, label the time axis and add the legend."""
+        """Mark the time intervals whose decision was not confirmed by every member. Then label the time
+        axis and add the legend.
+        """
         edges, (missed,) = self._merge_steps(1.0 - self._history.confirmed.all(axis=1))
         for axes in panels if missed.any() else ():
             spans = [(edges[k], edges[k + 1] - edges[k]) for k in np.flatnonzero(missed)]
@@ -151,7 +156,9 @@ class _StudyPlot:
         return axes.plot(np.repeat(edges, 2)[1:-1], np.repeat(steps, 2), **style)[0]
 
     def _merge_steps(self, *series: NDArray[np.float64]) -> tuple[NDArray[np.float64], NDArray[np.float64]]:
-        """Return the edges and values of step functions, joining the intervals in which none changes."""
+        """Convert time series to step functions, and return their common breakpoints and their values.
+        Consecutive intervals are merged if no series changes between them.
+        """
         values = np.array(series)
         kept = np.r_[True, (values[:, 1:] != values[:, :-1]).any(axis=0)]
         return self._edges[np.r_[kept, True]], values[:, kept]

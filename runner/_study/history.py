@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 
 class History:
-    """What a study's ledgers record. Arrays are indexed by interval first, and NaN means no value.
+    """The contents of a simulated network's ledgers, as arrays over time. The first index of each array is
+    the time interval, and NaN marks a missing value.
 
     Attributes:
         statement: the totals and the comparison of the ledgers.
@@ -72,7 +73,9 @@ class History:
                 self._add_part(k, witness, voters)
 
     def _add_part(self, k: int, witness: Decision, voters: list[Decision]) -> None:
-        """Record a decision that ``witness`` has confirmed, given all ledger entries with its id."""
+        """Record one confirmed decision of interval ``k``. ``witness`` is a ledger entry that confirms the
+        decision, and ``voters`` holds all members' entries for it.
+        """
         if len(voters) != witness.members:
             self.missing.append(f"decision {witness.id} is in {len(voters)} of {witness.members} ledgers")
         verdict, allowed = witness.verdict or {}, witness.members * self._step

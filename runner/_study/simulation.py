@@ -1,4 +1,4 @@
-"""Run the members of a standing network through a table of inputs in virtual time."""
+"""Simulate a standing network in virtual time, with the members' inputs taken from a table."""
 
 from __future__ import annotations
 
@@ -26,13 +26,15 @@ if TYPE_CHECKING:
     from vicinal.topologies._input_table import InputChange, InputTable
     from vicinal.topologies._network_file import NetworkFile
 
-# The most ledger entries, or intervals times members. They are held in memory until the study ends.
+# The maximum number of ledger entries in a simulation. There is one per member and time interval. The
+# entries are held in memory until the simulation ends.
 MOST_ENTRIES = 500_000
 
 
 @dataclass(frozen=True)
 class Study:
-    """A simulated period. Arrays are indexed by interval, then member, then resource.
+    """The result of simulating a standing network over a period of time. Arrays are indexed by time
+    interval, then member, then resource.
 
     Attributes:
         numbers: the numbers of the decisions.
@@ -63,7 +65,8 @@ class Study:
 
 
 def select_intervals(config: NetworkConfig, table: InputTable) -> range:
-    """Return the decisions to simulate: by default until the last row and the last departure have an effect.
+    """Return the numbers of the time intervals to simulate. By default, the simulation continues until the
+    input table's last row and its latest departure time have both taken effect.
 
     Raises:
         UserError: if there are too many.
@@ -102,7 +105,8 @@ def simulate(
     config, interval = network.config, network.config.interval
     limits = np.zeros((len(numbers), len(table.pools), config.size))
     complete = np.ones(len(numbers), dtype=bool)
-    # New members sit out the decision under way, so start them before the first one is made.
+    # A member that has just started skips the decision in progress. Start the members early, so that they
+    # take part in the first decision of the simulated period.
     with VirtualStandingNetwork(
         config, table.pools, start=(numbers.start - 1.5) * interval, seed=seed
     ) as world:
@@ -126,7 +130,8 @@ def simulate(
 
 
 class _Agents:
-    """Sends the table's rows to the members at their times, and starts and stops their agents.
+    """A controller that applies each row of the input table at the row's time. A row changes a member's
+    input, and may start or stop the member's agent.
 
     Attributes:
         offline: the members whose agent is not running.
@@ -161,7 +166,9 @@ class _Agents:
 
 
 class _Meter:
-    """Integrates each device's limit over some intervals, including the guard times."""
+    """A meter that integrates each device's usage limit over the simulated period. It accounts for the
+    guard time at the start of each interval, by which increases of a limit are delayed.
+    """
 
     def __init__(self, world: VirtualStandingNetwork, numbers: range) -> None:
         self._world, self._end = world, numbers.stop * world.config.interval
@@ -171,7 +178,7 @@ class _Meter:
         world.on_limit = lambda member, limit: self._record(member, world.now, limit)
 
     def read(self) -> NDArray[np.float64]:
-        """Return the integrals up to the end of the intervals, by member and resource."""
+        """Return each usage limit integrated over the whole simulated period, by member and resource."""
         for member in self._hours:
             self._record(member, self._end, ())
         return np.array(list(self._hours.values()))

@@ -1,4 +1,6 @@
-"""Summarise a study as JSON data, from which the terminal's tables are also made."""
+"""Summarise a simulated standing network as JSON data. The tables printed in the terminal are built from
+the same data.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
     from vicinal.runner._study.history import History
     from vicinal.runner._study.simulation import Study
 
-# The format number of a summary. Adding a key does not change it.
+# The format version of the JSON summary. Adding a key needs no new version.
 FORMAT = 1
 
 

@@ -79,8 +79,9 @@ async def _run(arguments: argparse.Namespace) -> None:
         home_credentials=arguments.home_credentials,
         home_ca=arguments.home_ca,
     ) as agent:
-        # Commands collect garbage rarely, which would let a long-running process grow by many megabytes.
-        # Freezing the imported modules makes a full collection after each decision cheap.
+        # vicinal's commands run the garbage collector rarely, so this long-running process would grow by many
+        # megabytes. Run a full collection after each decision instead. To make that cheap, first exempt the
+        # imported modules from collection.
         gc.freeze()
         async for decision in agent.decisions():
             if not arguments.quiet:

@@ -43,7 +43,8 @@ def change(arguments: argparse.Namespace) -> list[str]:
     Raises:
         UserError: if the change is invalid or unsafe. The folder is then unchanged.
     """
-    NetworkFolder.open(arguments.folder)  # locking would create a misspelt folder
+    # Check the folder before locking it, because locking would create the folder if its name is misspelt.
+    NetworkFolder.open(arguments.folder)
     with lock_folder(arguments.folder / "broker", "another command is changing this network"):
         folder = NetworkFolder.open(arguments.folder)
         old, data = read_portable(folder.file)
@@ -125,7 +126,9 @@ def _require_members(config: NetworkConfig, names: Iterable[str]) -> None:
 
 
 def _check(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> None:
-    """Refuse a new revision that the ledgers cannot continue, or that could exceed the capacity."""
+    """Refuse a change to the network file if it is incompatible with the members' existing ledgers, or if
+    it could let their total use exceed the capacity.
+    """
     old, new = folder.network.config, network.config
     for key in ("name", "interval", "resources"):
         if getattr(old, key) != getattr(new, key):

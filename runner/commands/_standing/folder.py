@@ -107,7 +107,8 @@ class NetworkFolder:
         return self.path / "logins" / f"{member}.login", self.path / "logins" / f"{member}.owner.login"
 
     def save(self, network: NetworkFile, data: Mapping[str, Any]) -> None:
-        """Store a new revision of the network, given both parsed and as TOML data, with its logins.
+        """Save a new revision of the network file, and the login files of any new members. ``network`` is
+        the parsed revision, and ``data`` is the same revision as TOML data.
 
         The network file is written last. An interrupted call therefore leaves the old revision usable, and a
         running broker, which watches that file, finds the new passwords.
@@ -146,7 +147,8 @@ class NetworkFolder:
             host = f"[{host}]" if ":" in host else host
             return {"nats.conf": access.nats_config(grants, host, port, str(directory), files=tls)}
         text = access.mosquitto_config(host, port, str(directory / "acl"), str(directory / "passwords"))
-        # An owner connects several clients with one login, so they cannot all use its name as their id.
+        # Do not use the user name as the client id. Client ids must be unique, but an owner connects several
+        # clients with one login.
         text = text.replace("use_username_as_clientid true\n", "")
         if tls is not None:
             text += f"certfile {tls[0]}\nkeyfile {tls[1]}\n"
@@ -192,7 +194,7 @@ def parse_edited(path: Path, data: Mapping[str, Any], hint: str = "") -> Network
         network = parse_network(path, data)
     except ScenarioError as error:
         raise UserError(f"{error}\nNothing was changed. {hint}".rstrip()) from None
-    # On macOS, the login files of two such members would overwrite each other.
+    # Reject member names that differ only in case. On macOS, their login files would overwrite each other.
     seen: dict[str, str] = {}
     for member in network.config.neighbours:
         if (other := seen.setdefault(member.lower(), member)) != member:

@@ -43,7 +43,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 def _parse_time(text: str) -> float:
     try:
-        if text[4:5] == "-":  # otherwise Python reads some Unix times as dates
+        if text[4:5] == "-":  # require YYYY-, or Python would parse some Unix times as dates
             return datetime.datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
         pass

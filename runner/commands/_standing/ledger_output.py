@@ -1,4 +1,6 @@
-"""Print ledgers as a table, as CSV or as JSON. The exports are streamed, so their memory is constant."""
+"""Print ledgers as a table, as CSV or as JSON. CSV and JSON are streamed, so their memory use does not
+grow with the ledgers.
+"""
 
 from __future__ import annotations
 
@@ -132,7 +134,9 @@ def _table_row(member: str, decision: Decision) -> tuple[str, str, str, str, str
 
 
 def _describe_result(decision: Decision) -> str:
-    """Return the beginning of the outcome of a decision without fallback shares."""
+    """Format a decision's outcome as a short text, truncated if necessary. This is for networks that
+    define no fallback shares of a resource.
+    """
     outcome = [f"{name} {value:.7g}" for name, value in extract_outcome(decision).items() if name != PAYMENT]
     text = ", ".join(outcome) or (json.dumps(decision.result) if decision.result else "")
     return text if len(text) <= _NOTE_LENGTH else f"{text[:_NOTE_LENGTH]}..."

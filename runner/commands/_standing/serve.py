@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 # The text that each server logs when it accepts connections, and when it has received a new configuration.
 _READY = {"nats": "Server is ready", "mosquitto": " running"}
 _RELOADED = {"nats": "Reloaded server configuration", "mosquitto": "Reloading config"}
-# Seconds between checks for changed members, and between checks of the server's log while waiting for it.
+# Polling intervals in seconds: _POLL_FOLDER for changes to the network's members, and _POLL_LOG for an
+# awaited line in the server's log.
 _POLL_FOLDER, _POLL_LOG = 0.2, 0.01
 
 
@@ -50,7 +51,7 @@ async def serve(
 
 
 class _Broker:
-    """Runs a server with the newest valid configuration in a network folder."""
+    """A supervisor that runs a broker with the newest valid configuration from a network folder."""
 
     def __init__(
         self, folder: NetworkFolder, program: embedded.Server, host: str, report: Callable[[str], None]
@@ -60,7 +61,9 @@ class _Broker:
         self._version = folder.version
 
     async def run(self) -> str:
-        """Start the server, reload it as needed, and return the reason once it has failed."""
+        """Start the server and reload its configuration as needed. When the server fails, return the
+        reason.
+        """
         binary = embedded.find_server(self._program)
         embedded._available(self._address.host, self._address.port)
         server = GuardedServer(self._address)

@@ -60,7 +60,8 @@ def main(arguments: argparse.Namespace) -> int:
         errors = Console(stderr=True, emoji=False)
         with ProgressCounter(errors, "decisions", len(numbers), quiet=arguments.quiet) as progress:
             study = simulate(network, table, numbers, folder, seed, progress.advance)
-    except BaseException:  # an interrupted study has no ledgers, so leave its name free
+    # An interrupted simulation has written no ledgers, so remove its folder to free the name.
+    except BaseException:
         shutil.rmtree(folder, ignore_errors=True)
         raise
     history = History(study)
@@ -83,7 +84,9 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _load(arguments: argparse.Namespace) -> tuple[NetworkFile, InputTable]:
-    """Read the network file and the table. Overrides of ``inputs.KEY`` are the table's options."""
+    """Read the network file and the table of inputs. Command-line overrides of the form ``inputs.KEY`` set
+    the table's options; all others apply to the network file.
+    """
     of_table = [each for each in arguments.overrides if each.strip().startswith("inputs.")]
     overrides = [each for each in arguments.overrides if each not in of_table]
     overrides += ["mechanism.unguaranteed=true"] if arguments.unguaranteed else []
@@ -95,12 +98,14 @@ def _load(arguments: argparse.Namespace) -> tuple[NetworkFile, InputTable]:
         return network, load_inputs(network, arguments.inputs, options["inputs"], notes)
     except ScenarioError as error:
         raise UserError(str(error)) from None
-    finally:  # a notice about an ignored column may explain an error
+    finally:  # print the notes even on failure: an ignored column may explain the error
         sys.stderr.writelines(f"note: {note}\n" for note in notes if not arguments.quiet)
 
 
 def _store(study: Study, summary: dict[str, Any], table: Path) -> None:
-    """Store the summary, and copies of the two files from which the study can be repeated."""
+    """Save the summary. Also copy the network file and the input table, so that the simulation can be
+    repeated.
+    """
     try:
         (study.folder / SUMMARY).write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
         for name, source in (("network", study.network.path), ("inputs", table)):

@@ -16,7 +16,8 @@ _UNCONFIRMED = ("unconfirmed", "fallback", "offline")
 
 
 def format_summary(summary: Mapping[str, Any], *, everybody: bool) -> str:
-    """Return the outcome by member, then by resource, then the checks.
+    """Format a simulation's summary as text: the outcome for each member, the outcome for each resource,
+    and the results of the checks.
 
     Args:
         everybody: whether to list all members and outcomes of a large network.
@@ -59,7 +60,9 @@ def _list_limits(members: Mapping[str, Any], *, several: bool) -> Iterator[dict[
 
 
 def _list_outcomes(members: Mapping[str, Any], most: int | None) -> Iterator[dict[str, Any]]:
-    """Yield a row for each member, with the means of at most this many outcomes: the largest ones."""
+    """Yield a table row for each member, with the mean of each outcome quantity. If ``most`` is given,
+    include only that many quantities, choosing those of largest magnitude.
+    """
     sizes: dict[str, float] = {}
     for own in members.values():
         for name, mean in own["mean_outcome"].items():
@@ -73,13 +76,15 @@ def _list_outcomes(members: Mapping[str, Any], most: int | None) -> Iterator[dic
 
 
 def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
-    """Return a member's number of decisions by status, leaving out those that no member has."""
+    """Return how many of a member's decisions have each status. Omit a failure status if it occurs for no
+    member.
+    """
     statuses = [key for key in _UNCONFIRMED if any(own[key] for own in members.values())]
     return {key: members[member][key] for key in ("confirmed", *statuses)}
 
 
 def _format_rows(rows: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Align rows under the keys of the first one. Columns without any value are left out."""
+    """Format rows as an aligned table whose headings are the first row's keys. Omit empty columns."""
     header = [key for key in rows[0] if any(row.get(key) is not None for row in rows)]
     table = OutcomeText(
         common=[],

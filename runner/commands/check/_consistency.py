@@ -151,8 +151,8 @@ def check_stored_result(evidence: RecordedRun) -> Check:
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:
-        # Compare only the stored fields, and not the pass/fail verdict: earlier versions of vicinal wrote
-        # fewer fields and used different tolerances.
+        # Earlier versions of vicinal wrote fewer fields and used different tolerances. For their runs,
+        # compare only the fields that were stored, and skip the pass/fail verdict.
         names = [name for name in names if name in stored]
     # Compare the stored and recomputed pass/fail verdicts only if every agent reported a result. Otherwise
     # the verdict also depends on why results are missing.

@@ -95,7 +95,8 @@ def record(command: Sequence[str], state: Path) -> int:
     if code == -signal.SIGKILL and subprocess.call(["sh", "-c", OOM_KILLED]) == 0:
         sys.stderr.write("out of memory; use vicinal compose --memory recorder=SIZE, or edit compose.yaml\n")
     (state / layout.FINISHED).touch()
-    # Print the result late, because Compose prints a line for every container that exits.
+    # Wait for the other containers before printing the result. Compose prints a line for every container that
+    # exits, and those lines would bury the result.
     _wait_for_services(state, _SHUTDOWN_SECONDS)
     sys.stdout.buffer.write(result)
     return code if code >= 0 else 128 - code
@@ -125,7 +126,9 @@ def _clear(folder: Path) -> None:
 
 
 def _recorder_user(project: Path) -> tuple[int, int]:
-    """Return the user and group id that must write the runs so that the project's owner can read them."""
+    """Return the user id and group id for the recorder. They are chosen so that the project's owner can
+    read the run directories that the recorder writes.
+    """
     status = project.stat()
     # With rootless Docker, user 0 in a container is the unprivileged user who runs the engine.
     users = Path("/proc/self/uid_map")

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 _PER_PROCESS, _PER_AGENT = 128, 2  # MiB
 _SMALLEST = 16  # MiB; with less, a container engine may fail to create the container
 _OPTION = re.compile(r"(?:(agent|recorder|broker)s?=)?(.*)", re.DOTALL)
-# A limit is a fixed base plus this multiple of the estimate, in whole steps.
+# A container's memory limit is a fixed base plus _HEADROOM times its estimated memory use. The added amount
+# is rounded down to a multiple of _STEP MiB.
 _HEADROOM, _STEP = 3, 16
 
 # A shell test that succeeds if the kernel has killed a process of this container for lack of memory. The two
@@ -69,8 +70,8 @@ def memory_limits(
 
 
 def _reserve(estimate: int) -> int:
-    """Convert an estimate in bytes to the MiB to add to a limit, rounded down to whole steps. The base limit
-    covers the remainder.
+    """Return the MiB to add to a container's base memory limit, given its estimated use in bytes. The
+    result is rounded down to a multiple of ``_STEP``; the base limit covers the remainder.
     """
     return (_HEADROOM * estimate >> 20) // _STEP * _STEP
 

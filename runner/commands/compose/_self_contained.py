@@ -61,7 +61,8 @@ def convert(document: dict[str, Any], plan: DeploymentPlan, user: int) -> dict[s
         "depends_on": {SETUP: {"condition": "service_completed_successfully"}},
     }
     own[RECORDER] |= {
-        # The entry point switches to the owner of ./runs. The init process needs KILL to forward signals.
+        # Start as root, so that the entry point can switch to the user who owns ./runs. The container's init
+        # process needs the KILL capability to forward signals.
         "user": "0:0",
         "cap_add": ["SETUID", "SETGID", "KILL"],
         "entrypoint": [*_ENTRY, "record"],

@@ -74,7 +74,7 @@ class SetupSettings:
 
 
 def layout_of(plan: DeploymentPlan) -> dict[str, Any]:
-    """Return the properties of a plan that cannot change without a new compose.yaml."""
+    """Return the settings of a deployment plan that can be changed only by regenerating compose.yaml."""
     return {
         "agents": [seat.service for seat in plan.seats],
         "recovery settings": {"restart": plan.restart},

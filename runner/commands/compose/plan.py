@@ -88,7 +88,9 @@ class DeploymentPlan:
 
     @property
     def _limits(self) -> MemoryLimits:
-        """The containers' memory limits. A plan that was constructed without a scenario has generic ones."""
+        """The containers' memory limits. If the plan was constructed without a scenario, default limits
+        apply.
+        """
         return self._memory or MemoryLimits(base_memory(max(len(seat.agents) for seat in self.seats)))
 
     @property

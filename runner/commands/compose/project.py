@@ -135,8 +135,8 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
 def _write_self_contained(
     loaded: LoadedScenario, wishes: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
 ) -> DeploymentPlan:
-    """Write a project that generates its secrets in a container, which loads the scenario file again with
-    ``overrides`` and ``seed``.
+    """Write a Compose project that generates its own secrets in a setup container. That container loads
+    the scenario file again, applying ``overrides`` and ``seed``.
 
     Raises:
         UserError: if the project cannot be written, or needs a feature that such projects lack.

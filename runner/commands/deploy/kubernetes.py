@@ -204,7 +204,8 @@ def _broker(plan: DeploymentPlan, image: str) -> list[Object]:
         **pulled(image),
         "ports": [{"containerPort": PORT}],
         "volumeMounts": [
-            # Mount each file. In a whole volume, files are symbolic links, which Mosquitto 2.1 refuses.
+            # Mount each file separately. If a whole volume is mounted, its files appear as symbolic links,
+            # which Mosquitto 2.1 refuses to read.
             {"name": "config", "mountPath": _MOSQUITTO_CONF, "subPath": "mosquitto.conf", "readOnly": True},
             *mounts("secrets", _broker_secrets(plan)),
             {"name": "data", "mountPath": "/mosquitto/data"},

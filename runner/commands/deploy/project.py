@@ -30,9 +30,9 @@ if TYPE_CHECKING:
 
 _OURS = "Written by `vicinal deploy`"
 FIRST = "kustomization.yaml"
-_PLAY = Path(__file__).with_name("play.sh")  # every deployment gets an identical copy of this script
-# Files that only some deployments have. Regenerating a deployment must remove those it no longer needs,
-# because play.sh acts on their presence.
+_PLAY = Path(__file__).with_name("play.sh")  # Every deployment gets an identical copy of this script.
+# Only some deployments have the following files. Regenerating a deployment must remove those that it no
+# longer needs, because play.sh acts on their presence.
 _OPTIONAL = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats.VALUES)
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 

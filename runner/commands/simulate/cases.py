@@ -42,7 +42,7 @@ STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 # The following constants determine how long a run may continue after its last fault before it counts as stuck
 # (the liveness bound). See docs/simulation.md.
 RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
-LINGER = 10.0  # longest time in seconds that a finished agent waits for its neighbours' goodbye messages
+LINGER = 10.0  # A finished agent waits at most this many seconds for its neighbours' goodbye messages.
 # Recovering from a fault takes this many successive message exchanges. Agents announce themselves, retransmit
 # lost messages, restart the computation, and announce that they have finished.
 WAVES = 4
