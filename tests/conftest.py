@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, settings
 for name in ("FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "TTY_INTERACTIVE", "COLUMNS", "LINES"):
     os.environ.pop(name, None)
 
-gc.set_threshold(20_000)  # the same threshold as in agent processes
+gc.set_threshold(20_000)  # Agent processes use the same garbage collection threshold.
 # Tests run in parallel, and idle OpenBLAS threads in each subprocess would waste CPU time.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 

@@ -119,7 +119,9 @@ async def test_what_was_said_before_a_goodbye_arrives_before_it():
         a = await n.connect(SPEAKER)
         a.transport.publish(STATUS, b"up")
         await b.until_received(STATUS, b"up")
-        assert (STATUS, b"down") not in b.received  # DISCONNECT arrived too, so no last will was sent
+        # The first client's DISCONNECT packet reached the broker, so the broker did not publish its last
+        # will.
+        assert (STATUS, b"down") not in b.received
 
 
 async def test_faults_change_while_clients_are_connected():

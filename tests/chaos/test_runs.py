@@ -183,7 +183,8 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
     # Use enough rounds that the run outlasts the flood.
     parts = {i: replace(p, contract={"rounds": 10**8}) for i, p in loaded.parts("flood").items()}
     sent = [0]
-    heard: list[tuple[int, int, float]] = []  # the hub's (round, malformed messages, memory in MiB)
+    # The central agent's progress reports, as (round, number of malformed messages, memory use in MiB).
+    heard: list[tuple[int, int, float]] = []
 
     def watch(agent: str, info: dict[str, Any]) -> None:
         if agent == hub and info["state"] == "playing" and info["round"] >= 100:

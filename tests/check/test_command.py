@@ -179,7 +179,7 @@ def test_what_is_no_directory_is_the_users_mistake(tmp_path, capsys):
     assert "no such run directory" in capsys.readouterr().err
 
 
-# -- Tests that check runs made in other execution modes or with other settings --
+# -- Tests of `vicinal check` on runs with other execution modes or settings --
 
 
 def test_a_run_in_free_mode_passes_but_for_what_needs_rounds(tmp_path):

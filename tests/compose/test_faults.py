@@ -21,7 +21,8 @@ DURABLE = (SMALL, "recovery.restart=true", "recovery.durable=snapshot", "record.
 @pytest.mark.processes
 def test_messages_are_lost_and_agents_are_killed_stand_still_and_forget(mosquitto, compose, tmp_path):
     kinds = (
-        # Cutting off a01 keeps the run going until the other faults have occurred.
+        # Cut the link between a01 and a00, so that the run cannot finish before the other faults have
+        # occurred.
         {"kind": "cut", "at": 0, "links": [["a01", "a00"]], "lasts": 1.2},
         {"kind": "crash", "at": 0.2, "agents": ["a01"], "down": 0.3},
         {"kind": "amnesia", "at": 0.4, "agents": ["a02"], "down": 0.1},

@@ -1,4 +1,6 @@
-"""Test the garage demo: its files without an engine, and its documented commands on a real one."""
+"""Test the garage demo. Its files are checked without Docker, and its documented commands are run on a
+real Docker engine.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ from vicinal.topologies._network_file import load_network
 
 GARAGE = DEMOS / "garage"
 SERVICES = yaml.safe_load((GARAGE / "compose.yaml").read_text())["services"]
-# An optional further Compose file, for example with other image names.
+# This environment variable may name an additional Compose file, for example one that overrides image names.
 OVERRIDE = "VICINAL_TESTS_GARAGE_OVERRIDE"
 
 
@@ -74,7 +76,9 @@ def test_the_documented_commands_have_the_documented_effects(engine):
         return execute(next(command for command in documented if part in command))
 
     def wait_for(member, members, price, limit):
-        """Wait until the page shows a member's newest decision with these values."""
+        """Wait until the web page reports that a member's newest decision is confirmed and has the given
+        number of participants, price and limit.
+        """
         deadline, newest = time.monotonic() + WAIT, None
         while newest != pytest.approx([members, price, limit], abs=1e-3):
             assert time.monotonic() < deadline, f"{member}: {newest}"

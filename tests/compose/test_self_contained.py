@@ -24,7 +24,9 @@ def generate(folder, *options, scenario=TREE):
 
 
 def start(project):
-    """Run the setup service. Return the files in each volume."""
+    """Emulate the Compose service that generates the project's secrets, and return the files in each
+    volume.
+    """
     volumes = project / "volumes"
     for name in yaml.safe_load((project / "compose.yaml").read_text())["volumes"]:
         (volumes / name).mkdir(parents=True, exist_ok=True)

@@ -181,7 +181,8 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     packages = importlib.metadata.packages_distributions()
     imported = {name for name in done.stdout.split() if name in packages} - {"vicinal"}
     # Leave some packages out of the comparison: paho is installed with aiomqtt, uvloop is imported only when
-    # the event loop starts, and charset_normalizer is optional. Only `vicinal agent` needs the other three.
+    # the event loop starts, and charset_normalizer is optional. Only the command `vicinal agent` needs
+    # networkx, pydantic and rich.
     unused = {"uvloop", "networkx", "pydantic", "rich"}
     assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - unused
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]

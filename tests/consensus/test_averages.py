@@ -180,8 +180,8 @@ def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
 def test_an_estimate_whose_weight_is_not_positive_is_vetoed():
     g = ratio(1.0, ["b"])
     next(g)
-    # Neighbour b takes back what it sent before a restart. This makes the denominator of the agent's estimate
-    # negative.
+    # Simulate a restarted neighbour b that takes back the amounts it sent earlier. The agent's estimate is a
+    # ratio, and this makes its denominator negative.
     say = g.send(Heard({"b": (-3.0, -2.0)}))
     assert say.report == VETO
     assert say.record["estimate"] == 1.0  # the previous estimate is kept

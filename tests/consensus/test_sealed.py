@@ -34,7 +34,8 @@ def agent(me, value):
 
 
 def alone(graph, values, **more):
-    """Build each agent's commit-and-reveal protocol, with all ids known in advance.
+    """Build each agent's commit-and-reveal protocol. The agents are given all ids, so they skip network
+    discovery.
 
     With N agents, each phase lasts N - 1 rounds. This gives a cheater's conflicting messages time to reach
     the other agents.

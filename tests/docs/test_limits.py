@@ -1,4 +1,4 @@
-"""Test that docs/limits.md gives the values in the code, and that it omits no limit."""
+"""Test that docs/limits.md lists every limit that the code enforces, with its correct value."""
 
 import ast
 import importlib
@@ -13,7 +13,8 @@ from tests.docs.blocks import DOCS, ROOT
 ROW = re.compile(r"^\| .+ \| ([^|]+) \| \[`([\w.]+)`\]\(\.\./(\S+)\) \|$", re.MULTILINE)
 ROWS = ROW.findall((DOCS / "limits.md").read_text("utf-8"))
 UNITS = {"KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
-# These constants bound a format or a search, not what a user can ask for.
+# These constants need no entry in docs/limits.md. They bound a data format or an internal search, and do not
+# restrict the user's input.
 NOT_LIMITS = {
     ("broker/codec.py", "COUNT_LIMIT"),
     ("runner/record/batch.py", "_MAX_ROUND"),
@@ -46,7 +47,9 @@ def look_up(path, name):
 
 
 def find_limits(tree):
-    """Yield the constants that guard a ``raise``, and the upper bounds of whole numbers in scenarios."""
+    """Yield the names of the limits in a module's syntax tree. A limit is a constant in the condition of
+    an ``if`` that raises, or an integer field or type with an upper bound.
+    """
     defined = set()
     for node in tree.body:
         if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):

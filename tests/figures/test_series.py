@@ -32,7 +32,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
     for good, each in enumerate(every):
         for k, agent in enumerate(each.names):
             # The last plotted allocation may differ slightly from the run's result, because recording ends
-            # one round earlier. Only for the network mechanism must the two be equal.
+            # one round earlier. Require exact equality only for the network mechanism.
             within = 0.0 if kind == "network" else 1e-4
             assert each.values[-1, k] == pytest.approx(run.result.allocation[agent][good], abs=within)
             assert each.targets[k] == run.result.optimal_allocation[agent][good]

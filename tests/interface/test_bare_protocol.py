@@ -37,7 +37,8 @@ def run(tmp_path, **options):
     ],
 )
 def test_the_values_equal_the_matrix_power(options, tmp_path, monkeypatch):
-    # A dependency installs a package called `tests`, which the agents would find before this one.
+    # Put the checkout on PYTHONPATH. Otherwise the agent processes would import another package called
+    # `tests`, which a dependency installs.
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     result = run(tmp_path, **options)
     by_node = {result.nodes[agent]: value for agent, value in result.values.items()}

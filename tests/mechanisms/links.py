@@ -54,7 +54,7 @@ def scenario(folder, name, rho=0.0, mechanism="trading-post", environment=None, 
 
 
 def play(loaded):
-    """Run a scenario in lockstep, and return the result and the amounts of every round."""
+    """Run a scenario in lockstep, and return the result and the agents' allocations in every round."""
     rounds = []
 
     def observe(round_, says):

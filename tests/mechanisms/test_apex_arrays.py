@@ -1,4 +1,6 @@
-"""Test the vectorised vote against the per-voter protocol, and the compact history of a voter."""
+"""Test that the vectorised implementation of APEX voting matches the per-voter protocol, and that a voter
+stores past rounds in little memory.
+"""
 
 import struct
 import tracemalloc
@@ -103,7 +105,8 @@ def test_a_voter_keeps_few_bytes_per_alternative_and_round():
         lockstep.play(group, lambda *_: used.append(tracemalloc.get_traced_memory()[0]))
     finally:
         tracemalloc.stop()
-    assert used[100] - used[20] < 12 * (2 * 200 * 40)  # 80 steps are 40 bidding rounds
+    # The 80 communication rounds between the two samples contain 40 bidding rounds.
+    assert used[100] - used[20] < 12 * (2 * 200 * 40)
 
 
 def test_a_sweep_reports_the_largest_certificate(tmp_path):

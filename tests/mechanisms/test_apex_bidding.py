@@ -1,4 +1,6 @@
-"""Test fixed-point utilities, running hashes, bidding rules and the token budget."""
+"""Test the building blocks of the APEX mechanism: utilities in fixed-point arithmetic, running hashes,
+bidding rules and the token budget.
+"""
 
 import math
 import random

@@ -14,7 +14,7 @@ SCORES = {"Ann Lee": {"Park": 5, "School": 2, "Café": 1}, "Bo Roy": {"Park": 1,
 RANKS = {"Ann Lee": {"Park": 1, "School": 0.5, "Café": 0}, "Bo Roy": {"Park": 0, "School": 1, "Café": 0.5}}
 MARKS = {"Ann Lee": {"Park": 1, "School": 1, "Café": 0}, "Bo Roy": {"Park": 0, "School": 1, "Café": 1}}
 TIES = {i: {name: 0.75 * mark for name, mark in row.items()} for i, row in MARKS.items()}
-# The first cells of each line in the exports of Microsoft Forms and Google Forms.
+# The metadata columns with which each line begins in a CSV export from Microsoft Forms or Google Forms.
 MICROSOFT = (
     "ID,Start time,Completion time,Email,Name,Last modified time,",
     "1,3/1/26 9:00:00,3/1/26 9:01:00,a@example.org,Ann Lee,,",

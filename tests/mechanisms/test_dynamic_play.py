@@ -29,7 +29,7 @@ from vicinal.runner.commands.cli import main
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
-# agent w does not play; it relays messages between a and b
+# Agent w is not a player. It only relays messages between the players a and b.
 PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}
 
 

@@ -17,9 +17,9 @@ def test_game_refused_under_keep_is_solved_at_every_grid_point():
     )
     assert kept.verify().residual > 0.01
     assert solved.verify().residual < 1e-9
-    # Take the belief at which the solver failed with unexpected="keep", and play the unexpected="solved"
-    # equilibrium from there. Check independently of the solver that no agent gains by deviating, with beliefs
-    # updated as in a real run.
+    # Start from the belief at which the solution for unexpected="keep" is not an equilibrium, and play the
+    # solution for unexpected="solved". Check independently of the solver that no agent gains by deviating,
+    # with beliefs updated as in a real run.
     book = replace(solved, game=replace(game, prior=kept.verify().at))
     tree = reach.reach(book)
     (root,), following = tree.stages

@@ -314,7 +314,7 @@ def test_the_truth_is_the_only_equilibrium_of_three():
     """Test that truthful reporting is the only pure equilibrium of three agents, by trying all strategies."""
     setting, beliefs, agents = SharingProblem("corn", (1.0, 2.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), 3
     table = alone.solve(setting, beliefs, agents)
-    # a strategy gives the reported type for each true type
+    # A strategy is a tuple that holds the reported type for each true type.
     strategies = list(itertools.product((0, 1), repeat=2))
 
     def payoff(agent, own, said, played):

@@ -1,4 +1,6 @@
-"""Test scenarios built from power grids: neighbours, types, and a complete run."""
+"""Test fair-sharing scenarios that are generated from power grid data. The tests cover the communication
+graph, the agents' preference types and a complete run.
+"""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ def test_every_family_has_a_bundled_scenario():
 
 @pytest.fixture
 def beside(tmp_path):
-    """A scenario with a user's mechanism in its folder."""
+    """Return the path of a scenario file whose folder also contains a user-defined mechanism."""
     return shutil.copytree(OWN, tmp_path / "own") / "road.toml"
 
 

@@ -1,4 +1,6 @@
-"""Tests of floors and ceilings on private goods, and of the notice about negative shares."""
+"""Test lower and upper bounds (floors and ceilings) on the agents' shares of private goods, and the notice
+that a run gives if a share is negative.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of the trading post and maxmin through the command line."""
+"""Test the bandwidth allocation mechanisms ``trading-post`` and ``maxmin`` through the command line."""
 
 import json
 

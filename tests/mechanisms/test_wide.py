@@ -10,7 +10,9 @@ from vicinal.runner import _limits
 from vicinal.runner.record import parquet
 from vicinal.topologies import _sizes, from_python
 
-# The agents and the width of each problem. A width below 96 is the mechanism's limit, or keeps the test fast.
+# The size of each mechanism's test problem, as (number of agents, width). The width is the number of goods,
+# alternatives, links, types or periods. It is below 96 only where the mechanism allows no more or the test
+# would be slow.
 SIZES = {
     **dict.fromkeys(("private-goods", "public-goods", "summary", "price-search", "peak-price"), (3, 96)),
     **dict.fromkeys(("consensus", "consensus-set", "consensus-minimum", "apex-voting"), (3, 300)),
@@ -45,7 +47,8 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
     record = parquet.read(tmp_path / "run")
     assert len(record) or loaded.family.silent(loaded.rules)
 
-    # What is counted before a scenario is built, and what is predicted for its run, must be lower bounds.
+    # The problem sizes that are counted before the scenario is built must not exceed the final sizes.
+    # Likewise, the estimates derived from them must not exceed what the run actually needed.
     for count in counts:
         for field in ("agents", "edges", "degree", "numbers"):
             assert getattr(count, field) <= getattr(counts[-1], field), field

@@ -26,7 +26,7 @@ class Halfway:
 
 
 class Forgetful:
-    """Invalid dynamics that lack ``restore`` and ``spread``."""
+    """A learning rule that is invalid because it lacks the methods ``restore`` and ``spread``."""
 
     def update(self, said):
         return said

@@ -68,7 +68,7 @@ class Literal:
             ahead.extend((at, k) for k in self.neighbours[at] if k != back)
         return sorted(found)
 
-    # -- the contract, for a profile m: agent -> Message -------------------------------------------------
+    # -- Allocation and tax rules. The profile m maps each agent to its Message --------------------------
 
     def b(self, i, j, m):
         total = m[j].y.copy()

@@ -1,5 +1,5 @@
-"""Tests of the complete goods protocol in lockstep, against the optimum and an independent array
-simulation.
+"""Test the complete protocol for private and public goods in lockstep. Its results are compared with the
+optimum and with an independent NumPy simulation.
 """
 
 from __future__ import annotations
@@ -63,7 +63,9 @@ def allocated(graph, utilities, contract, order=None):
 
 
 class Simulation:
-    """An array simulation of Cournot play for K private goods, starting from zero messages."""
+    """A NumPy simulation of best-response (Cournot) play for K private goods. All message entries start at
+    zero.
+    """
 
     def __init__(self, graph, utilities, capacities, xi, delta):
         network = routes(graph)
@@ -460,7 +462,8 @@ def test_accepts_is_set_in_every_round_and_accepts_what_is_said():
             except StopIteration:
                 continue
         now = later
-    # Network discovery, the agreement on parameters and play each have their own kind of message.
+    # Each of the three phases has its own kind of message: network discovery, agreeing on parameters, and
+    # playing the game.
     assert len(kinds) >= 3
 
 

@@ -126,7 +126,8 @@ def one_by_one(parts, observe=None):
 
 @pytest.mark.parametrize("game", GAMES)
 def test_arrays_over_all_agents_say_measure_and_return_the_bits_of_agents_one_by_one(game, monkeypatch):
-    # Test the set-up that hosts use. The one for whole networks has shorter messages and its own test.
+    # Disable the summary mechanism's initialisation for whole networks, so that the test covers the one that
+    # host processes use. The disabled one sends shorter messages and has its own test.
     monkeypatch.setattr("vicinal.mechanisms.summary.block.start_whole_network", lambda parts: None)
     parts, expected, got = parts_of(*GAMES[game]), [], []
     alone = one_by_one(parts, lambda round_, says: expected.append(heard(says)))

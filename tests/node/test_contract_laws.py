@@ -63,8 +63,8 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
         reply = setting.respond(i, messages)
         for at in np.ndindex(reply.shape):
             up, down = reply.copy(), reply.copy()
-            # The payoff is quadratic, so a central difference of any step gives the exact gradient. A power
-            # of two keeps the sums exact.
+            # The payoff is quadratic, so a central difference gives the exact gradient for any step size.
+            # Using a power of two as the step size keeps the sums exact.
             up[at] += 1024.0
             down[at] -= 1024.0
             width = EXACT(up[at]) - EXACT(down[at])

@@ -157,8 +157,8 @@ def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(na
         trajectories.append(np.array(trajectory))
     size = np.abs(trajectories[0]).max()
     for other in trajectories[1:]:
-        # The trajectories must agree up to forty rounds of rounding errors. Scaling the relayed demands back
-        # to their undamped size at most doubles each error.
+        # The trajectories may differ only by the rounding errors that accumulate over forty rounds. Scaling
+        # the relayed demands back to their undamped size at most doubles each error.
         np.testing.assert_allclose(other, trajectories[0], rtol=0, atol=1e-12 * size)
 
 
@@ -170,8 +170,8 @@ def test_weights_and_rows_are_the_exact_ones(graph, eps, a, delta):
     for i, route in routes(graph).items():
         s, row = exact[i]
         assert weight_sum(route, eps) == pytest.approx(float(s), rel=1e-12)
-        # ``excess`` equals ``weight_sum`` minus (n - 1), which can be tiny. The tight relative tolerance
-        # catches an implementation that loses digits by subtracting the two.
+        # ``excess`` is the difference between ``weight_sum`` and n - 1, and this difference can be tiny. The
+        # tight relative tolerance catches an implementation that loses digits by subtracting the two.
         assert excess(route, eps) == pytest.approx(float(s - (n - 1)), rel=1e-10)
         assert row_sum(route, eps, delta, a) == pytest.approx(float(row), rel=1e-12)
 
@@ -252,7 +252,7 @@ def test_range_of_inverse_curvature_covers_all_goods():
     assert (low, high) == (1 / 5.0, 1 / 0.5)
 
 
-# The procedure of the proof ----------------------------------------------------------------------------
+# Parameters as chosen in the convergence proof ---------------------------------------------------------
 
 
 def procedure(graph, eta):

@@ -188,7 +188,7 @@ def test_goods_that_are_said_to_be_separable_and_are_not_are_never_solved_wrongl
         utility.demand(np.array([1.0, 1.0]))
 
 
-# -- the inversion itself -----------------------------------------------------------------------------
+# -- computing the demand by inverting the gradient ---------------------------------------------------
 
 
 def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
@@ -207,8 +207,8 @@ def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
 @pytest.mark.parametrize("solve", ["separable", "joint"])
 @pytest.mark.parametrize("size", [1e3, 1e8, 1e15, 1e150])
 def test_numbers_too_large_for_the_promise_are_solved_to_rounding(solve, size):
-    # The solver must find a root within 1 of size / 3. For such large roots, floating-point precision limits
-    # its accuracy.
+    # The root lies within a distance of 1 from size / 3. For such large roots, floating-point precision
+    # limits the solver's accuracy.
     calls = []
 
     def gradient(x):

@@ -366,7 +366,7 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     first = quiet.index(True)
     assert all(quiet[first:])
     # Convergence must wait until old messages have faded from the agent's memory. Each remembered message
-    # must differ from the newest by at most half of the distance ``ConvergenceTest.reach``.
+    # must differ from the newest by at most ``ConvergenceTest.reach`` / 2.
     assert first >= {"k-period": 3, "own": 2, "exponential": 10}[name]
 
 
@@ -484,8 +484,8 @@ class Arrived(Exception):
 
 
 def rounds_to(graph, seed, dynamics, tolerance=1e-5):
-    """Count the rounds until the messages are within ``tolerance`` of the equilibrium in the 2-norm. The run
-    has a public good with one feature and uses the parameters of the convergence proof.
+    """Count the rounds until the messages are within ``tolerance`` of the equilibrium in the 2-norm. The
+    run has a one-dimensional public good and uses the parameters from the convergence proof.
     """
     utilities = thesis(graph, seed)
     contract = rules("public-goods", dynamics, 1e-12, parameters="proof", max_rounds=2000)

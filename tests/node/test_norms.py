@@ -135,7 +135,7 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
             assert block == pytest.approx(lowest, rel=1e-12)
 
 
-# Both contracts, block norm ------------------------------------------------------------------------------
+# Private and public goods, block norm (Euclidean over goods) ---------------------------------------------
 
 
 @pytest.mark.parametrize("goods", [2, 3])

@@ -317,7 +317,7 @@ def test_worked_example_on_a_path_of_three():
         assert net.literal.message("n00", m["n00"]).n["n01"][0] == pytest.approx(48)
 
 
-# The norm and the certificate ---------------------------------------------------------------------------
+# The weighted maximum norm and the contraction bound ----------------------------------------------------
 
 
 def jacobian(net, at=None):

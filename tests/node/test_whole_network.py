@@ -1,5 +1,5 @@
-"""Test that the vectorised set-up and judge of the summary mechanism give the same bits as the per-agent
-code.
+"""Test that the summary mechanism's vectorised code for initialising agents and checking results is
+bit-identical in its output to the per-agent code.
 """
 
 import random

@@ -1,4 +1,6 @@
-"""A standing network of three members on a real broker, with the tools that its owners would use."""
+"""Fixtures that run a three-member standing network on a real broker, and that access it with the same
+tools as the agents' owners would.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,8 @@ topology = {{ nodes = ["a", "b", "c"], edges = [["a", "b"], ["b", "c"], ["c", "a
 fallback = {{ a = 8.0, b = 6.0, c = 4.0 }}
 decisions = {{ interval = {interval}, guard = {guard}, grace = {grace}, step = 0.001 }}
 """
-# With theta = -0.5 a member demands sigma - price. For a, b and c the price is 2, and the shares are 5, 6, 7.
+# Each member's utility is theta x^2 + sigma x with theta = -0.5, so its demand is sigma - price. If a, b and
+# c take part, the price is 2 and their shares are 5, 6 and 7.
 SIGMA = {"a": 7, "b": 8, "c": 9, "f": 6}
 # Seconds after which a wait is considered a hang.
 HANG = 120
@@ -38,7 +41,9 @@ needs_clients = pytest.mark.skipif(not shutil.which("mosquitto_sub"), reason="ne
 
 
 def confirmed(**expected):
-    """Return a test for a confirmed decision, as JSON data, with these values to within one step."""
+    """Return a predicate that tests whether a decision, given as JSON data, is confirmed and has the
+    expected values. The values may differ by one rounding unit of shares (0.001).
+    """
     return lambda decision: (
         decision["status"] == "confirmed"
         and ({key: decision[key] for key in expected} == pytest.approx(expected, abs=0.0011))
@@ -46,7 +51,9 @@ def confirmed(**expected):
 
 
 class Feed:
-    """Items that arrive over time. Each wait continues after the item that ended the previous one."""
+    """A queue of items, such as messages or log lines, that a test can wait for. Each call to ``until``
+    resumes after the item that the previous call returned.
+    """
 
     def __init__(self):
         self.items, self._queue = [], asyncio.Queue()
@@ -56,12 +63,14 @@ class Feed:
         self._queue.put_nowait(item)
 
     def skip(self):
-        """Make the next wait ignore the items that have already arrived."""
+        """Make the next call to ``until`` ignore the items that have already arrived."""
         self._queue = asyncio.Queue()
         return self
 
     async def until(self, wanted=lambda item: True):
-        """Return the next item that passes the test, or that contains the given text."""
+        """Wait for the next item that matches ``wanted``, which is a predicate or a substring, and return
+        it.
+        """
         try:
             async with asyncio.timeout(HANG):
                 while True:
@@ -73,10 +82,12 @@ class Feed:
 
 
 class Garage:
-    """The operator's folder and everything that a test starts for it. ``stack`` stops it all."""
+    """A standing network under test: its configuration folder, and the broker, agents and clients that the
+    test starts. Closing the exit stack ``stack`` stops them all.
+    """
 
     def __init__(self, root, stack, *, scheme="mqtt", interval=None):
-        # A decision must fit into an interval, so a busy machine gets longer ones.
+        # Each decision must finish within one interval, so use longer intervals on a busy machine.
         self.interval = interval = interval or 0.5 * min(8, 1 + os.getloadavg()[0] // (3 * os.cpu_count()))
         root.mkdir()
         self.root, self.folder, self._stack = root, root / "network", stack
@@ -115,7 +126,9 @@ class Garage:
         }
 
     async def join(self, member, file=None, **options):
-        """Start an agent in this process. Its attribute ``feed`` has its decisions as JSON data."""
+        """Start an agent in this process. The returned agent's ``feed`` attribute collects its decisions
+        as JSON data.
+        """
         joining = vicinal.join(file or self.file, **self.arguments(member) | options)
         agent = await self._stack.enter_async_context(joining)
         agent.feed = Feed()
@@ -128,7 +141,9 @@ class Garage:
         return agent
 
     async def start(self, *words, parse=str):
-        """Start a process. Its attributes ``feed`` and ``log`` have its lines of output and of errors."""
+        """Start a process and return it. Its ``feed`` attribute collects the lines of stdout, and its
+        ``log`` attribute those of stderr.
+        """
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*map(str, words), stdout=pipe, stderr=pipe)
         process.feed, process.log = Feed(), Feed()

@@ -1,4 +1,4 @@
-"""Run the examples of the pages on standing networks and on Home Assistant."""
+"""Run the examples in the documentation pages about standing networks and Home Assistant."""
 
 from __future__ import annotations
 

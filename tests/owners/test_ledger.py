@@ -21,7 +21,10 @@ CONFIG = NetworkConfig(
 
 
 def write(folder, member, config=CONFIG, **last):
-    """Write the first three days of 1970, on which a buys 2 from b at 0.1. ``last`` alters the last day."""
+    """Write a member's ledger with one decision for each of the first three days of 1970, and return its
+    path. In each decision, member a buys 2 units from b at the price 0.1. ``last`` overrides fields of the
+    last decision.
+    """
     path, share = folder / f"{member}.sqlite", {"a": 7.0, "b": 3.0}[member]
     trade = {"share": (share,), "limit": (share,), "fallback": (5.0,), "payment": 0.1 * (share - 5)}
     common = {"price": (0.1,), "members": 2, "verdict": {"payments": 0.0}}

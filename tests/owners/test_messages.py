@@ -1,4 +1,6 @@
-"""Test the handling of an owner's messages and devices, without a broker."""
+"""Test, without a broker, how an agent handles messages from its owner and communicates with the owner's
+devices.
+"""
 
 from __future__ import annotations
 

@@ -23,7 +23,9 @@ def contents(folder):
 
 @pytest.fixture
 def agent_log(monkeypatch, caplog):
-    """Return the feed of the agents' log messages, and make the agents notice a new file sooner."""
+    """Return a ``Feed`` of the agents' log messages. Also make the agents poll more often for changes to
+    the network file.
+    """
     feed = Feed()
     monkeypatch.setattr(service, "_POLL", 0.05)
     caplog.set_level(logging.INFO, "vicinal.agent")
@@ -107,14 +109,15 @@ async def test_a_member_takes_over_from_another_while_the_network_runs(make_gara
     await agent_log.until("f: fallback: the higher fallback share applies once")
     await f.feed.skip().until(confirmed(members=4, share=3, fallback=0))
     monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 0.2)
-    assert await garage.change("remove", "a") == 2  # a does not have the new file yet
+    assert await garage.change("remove", "a") == 2  # a still has the old network file
 
     shutil.copy(garage.file, files["a"])
     await f.feed.until(confirmed(members=4, share=3, fallback=8))
     monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 120)
     assert await garage.change("remove", "a") == 0
     await agent_log.until("a: broker:")
-    # The file of b still lists a, so b asks for topics that the broker refuses.
+    # Member b's copy of the network file still lists the removed member a. When b reconnects, the broker
+    # therefore refuses some of its subscriptions.
     await garage.crash_broker()
     await agent_log.until("may not subscribe")
     await b.feed.skip().until(confirmed(members=3, price=5 / 3))

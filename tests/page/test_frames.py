@@ -1,4 +1,4 @@
-"""Tests of downsampling a run's measurements into frames."""
+"""Test the downsampling of a run's measurements into the frames that the web page replays."""
 
 from __future__ import annotations
 

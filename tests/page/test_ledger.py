@@ -1,4 +1,4 @@
-"""Test the page of a ledger while the ledger is being written."""
+"""Test the web page that shows a member's ledger of decisions, while that ledger is being written."""
 
 from __future__ import annotations
 
@@ -69,7 +69,8 @@ def test_the_browser_shows_new_decisions_without_reloading(ledger, served, eyes)
     ledger.write(decide(today - 3, tag="<b>car</b>"))
     eyes.open(served(ledger.path.parent))
     assert eyes.page.inner_text("#badge") == "not running"
-    for number in (today - 1, today, today + 1):  # the last one is needed if midnight passes
+    # Also write tomorrow's decision, in case midnight passes during the test.
+    for number in (today - 1, today, today + 1):
         ledger.write(decide(number))
     eyes.until("document.querySelector('#numbers b').textContent === '2'")
     assert eyes.page.inner_text("#now h2") == "Now: limit 7, price 0.25, confirmed by 2 members"

@@ -1,4 +1,6 @@
-"""Tests of the commands with the names hidden that Python lacks on macOS and on Windows."""
+"""Test vicinal's commands on simulated macOS and Windows. The simulation hides the standard library
+features that are unavailable on those systems.
+"""
 
 from __future__ import annotations
 

@@ -68,7 +68,7 @@ def family() -> dict[int, Process]:
     marked: set[int] = set()
     marker = f"{MARKER}={os.environ[MARKER]}".encode()
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
-        with contextlib.suppress(OSError):  # the process has exited
+        with contextlib.suppress(OSError):  # The process may have exited.
             # The process name, in parentheses, may itself contain spaces and parentheses.
             state, parent, *_, flags = _read(pid, "stat").rpartition(b")")[2].split()[:7]
             if state in b"ZX" or int(flags) & _PF_KTHREAD:

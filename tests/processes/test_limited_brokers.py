@@ -1,4 +1,6 @@
-"""Tests that a run names what an external broker lacks, and works on one that offers just enough."""
+"""Test that a run reports which required feature an external broker lacks, and that it succeeds on a
+broker that meets only the minimum requirements.
+"""
 
 from __future__ import annotations
 

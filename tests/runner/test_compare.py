@@ -27,7 +27,8 @@ def test_every_mechanism_has_numbers_or_a_reason(tmp_path, monkeypatch):
     rows = compare([{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)])
     assert sorted(rows.index) == sorted(plugins.names())
     assert (rows.welfare.isna() == rows.reason.notna()).all()
-    for name in ("private-goods", "summary", "linear"):  # the shares 0, 2, 4 are worth 0, 14, 32
+    # The three agents get the shares 0, 2 and 4, which give them the utilities 0, 14 and 32.
+    for name in ("private-goods", "summary", "linear"):
         assert (rows.welfare[name], rows.gini[name]) == pytest.approx((46, 64 / 138))
         assert rows.bytes[name] > 0
     assert "no edge between 2 and 0" in rows.reason["maxmin"]

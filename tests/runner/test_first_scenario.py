@@ -60,7 +60,8 @@ def test_the_schema_accepts_all_examples(validator):
     validator.validate(EXAMPLES["star-9"] | {"utilities": {"file": "agents.csv"}})
     documented = (Path(__file__).parents[2] / "docs/examples").glob("*/*.toml")
     for data in [*EXAMPLES.values(), *(tomllib.loads(path.read_text("utf-8")) for path in documented)]:
-        if not data.keys() & {"project", "decisions"}:  # pyproject.toml, or the file of a standing network
+        # Skip TOML files that are not scenarios: pyproject.toml and the configurations of standing networks.
+        if not data.keys() & {"project", "decisions"}:
             validator.validate(data)
 
 

@@ -70,7 +70,7 @@ WAY = {
     "y": {**PLAYERS["y"], "edge": "e"},
 }
 LIKED = {k: [1.0, 2.0 + k, 3.0, 1.5] for k in range(4)}
-# Mechanism -> a graph and the keyword arguments that define the agents' preferences.
+# The test input for each mechanism, as (graph, keyword arguments that define the agents' preferences).
 EVERY = {
     "private-goods": (RING, {"utilities": BENT, "capacities": [8.0]}),
     "public-goods": (RING, {"utilities": BENT}),

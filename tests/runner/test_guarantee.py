@@ -157,9 +157,9 @@ def test_spectral_radius_is_that_of_the_jacobian_built_number_by_number(kind, na
     expected = np.abs(np.linalg.eigvals(beta.jacobian().reshape(size, size))).max()
     built = {i: build(utilities.spec(i)) for i in beta.agents}
     got = spectral_radius(f"{kind}-goods", routes(graph), built, 0.97, delta)
-    # The tolerance is loose because the eigenvalues are ill-conditioned. Relaying demands from agent to agent
-    # gives the Jacobian Jordan blocks, and a block of size k limits accuracy to the k-th root of machine
-    # precision.
+    # The tolerance is loose because the eigenvalues are ill-conditioned. Because demands are relayed from
+    # agent to agent, the Jacobian has Jordan blocks. A block of size k limits accuracy to the k-th root of
+    # machine precision.
     assert got == pytest.approx(float(expected), rel=1e-6)
 
 

@@ -1,4 +1,4 @@
-"""Tests of the budget balance check in a run's verdict."""
+"""Test the budget balance check that is applied to a run's result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Test that runs which cannot fit are refused before they are built, and that others are not."""
+"""Test that a run which would exceed the available memory or a size limit is refused before its scenario
+is built, and that other runs are accepted.
+"""
 
 import resource
 

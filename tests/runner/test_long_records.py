@@ -1,5 +1,5 @@
-"""Test thinning, merging and sampling of long records. The thresholds are lowered, so that short runs count
-as long.
+"""Test how the measurements of long runs are thinned (recorded in fewer rounds), merged and sampled. The
+tests lower the size thresholds, so that short runs count as long.
 """
 
 import hashlib

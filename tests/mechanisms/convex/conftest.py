@@ -1,4 +1,4 @@
-"""Fixtures for the tests of convex agents."""
+"""Fixtures for the tests of agents whose preferences are convex programs."""
 
 import pytest
 

@@ -151,7 +151,9 @@ def degenerate(rng, count):
 
 
 def sample(seed):
-    """Return a small random environment, and two factors from 1e-3 to 1e6 for scaling its power and money."""
+    """Return a small random environment and two unit conversion factors between 1e-3 and 1e6, one for
+    electric power and one for money.
+    """
     rng = np.random.default_rng(seed)
     periods, count = int(rng.choice([6, 12])), int(rng.integers(5, 9))
     environment = (
@@ -164,7 +166,9 @@ def sample(seed):
 
 
 def in_units(environment, power, money):
-    """Return a copy of the environment with all power scaled by ``power`` and all money by ``money``."""
+    """Return a copy of the environment in other units. Electric power and energy are multiplied by
+    ``power``, and amounts of money by ``money``.
+    """
     environment = copy.deepcopy(environment)
     factors = dict.fromkeys(("power", "energy", "capacity", "start", "low", "high", "ramp"), power)
     factors |= dict.fromkeys(("upper", "lower", "equal", "capacitance"), power)

@@ -12,7 +12,8 @@ from tests.docs.blocks import DOCS
 from tests.mechanisms.convex.reference import solve_centrally
 
 DAY = [f"26.07.2016 {k // 4:02}:{k % 4 * 15:02}" for k in range(96)]
-# A made-up grid in SimBench's format: transformer - bus 1 - bus 2, with sunshine from 12:00 to 13:00.
+# A synthetic power grid in the format of the SimBench data set. A transformer feeds bus 1, and a line
+# connects bus 1 to bus 2. The solar panel at bus 2 produces only from 12:00 to 13:00.
 GRID = {
     "Line": ["id;nodeA;nodeB;type;subnet", "l;LV Bus 1_1;LV Bus 2_1;thin;LV1.101"],
     "LineType": ["id;iMax", "thin;10"],
@@ -59,5 +60,6 @@ def test_the_feeder_stores_what_its_line_cannot_carry(run_example, tmp_path, mon
     monkeypatch.delitem(sys.modules, "simbench", raising=False)
     result, rating = run_example("feeder")["result"], 3**0.5 * 4
     assert result.loads["bus1-bus2"][12] == pytest.approx(-rating, abs=1e-4)
-    # The load takes 48 kWh. The sun supplies the line's rating, and 3 kWh that pass through the battery.
+    # The load consumes 48 kWh. The solar panel supplies as much of that as the line can carry in one hour,
+    # plus 3 kWh that are stored in the battery first. The rest is bought at the tariff of 0.25.
     assert result.cost == pytest.approx(0.25 * (48 - rating - 3) + 0.02 * 6, abs=1e-4)

@@ -1,4 +1,6 @@
-"""Test that invalid convex scenarios are rejected before the run, with an error that names key and cause."""
+"""Test that invalid convex scenarios are rejected before the run, with an error that names the invalid key
+and the cause.
+"""
 
 import cvxpy as cp
 import pandas as pd

@@ -1,4 +1,4 @@
-"""Test the figures and tables that present the results of convex agents."""
+"""Test the figures and tables for runs in which the agents' preferences are convex programs."""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""Test the messages of convex agents, and numerical pitfalls of their price searches."""
+"""Test the protocol of agents whose preferences are convex programs: its messages, and numerically
+difficult cases of its search for clearing prices.
+"""
 
 import numpy as np
 import pytest

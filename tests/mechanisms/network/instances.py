@@ -70,7 +70,9 @@ def line(**rules: Any) -> dict[str, UnicastContract]:
 
 
 def tree(**rules: Any) -> dict[str, MulticastContract]:
-    """Return a multicast instance with two links and groups of two, two and one receivers."""
+    """Return a multicast instance with two links and three multicast groups. Two groups have two receivers
+    each, and the third has one.
+    """
     of = {"a1": "A", "a2": "A", "a3": "B", "a4": "B", "a5": "C"}
     links = [
         LinkConstraint("l1", 2.0, dict.fromkeys(FIVE, 1.0), of),
@@ -83,7 +85,9 @@ def tree(**rules: Any) -> dict[str, MulticastContract]:
 
 
 def five(**rules: Any) -> dict[str, LinearContract]:
-    """Return five agents of the linear mechanism that share one constraint. One has a quadratic utility."""
+    """Return an instance of the linear mechanism in which five agents share one constraint. One of the
+    agents has a quadratic utility.
+    """
     row = RowConstraint(
         "row", 4.0, {i: 1.0 + 0.3 * k for k, i in enumerate(FIVE)}, dict.fromkeys(FIVE, 0.001)
     )
@@ -109,7 +113,9 @@ def local_goods(**rules: Any) -> dict[str, LinearContract]:
 
 
 def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
-    """Sample up to 12 flows of three valuation families on up to 6 links, with two or more flows per link."""
+    """Sample a unicast problem with up to 12 flows and 6 links. Each link carries at least two flows, and
+    the flows' utility functions come from three families.
+    """
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(4, 13)), int(rng.integers(1, 7))
     names = [f"f{k:02d}" for k in range(n)]

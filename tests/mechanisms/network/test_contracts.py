@@ -145,7 +145,8 @@ def test_balance_off_the_equilibrium_fails_where_demands_are_infeasible():
     contracts, tables = linear_example("everywhere")
     outside = {"l": {i: (2.0 * y, p) for i, (y, p) in tables["l"].items()}}
     total, size = checks.balance(shares(contracts, outside))
-    assert abs(total) > 0.01 * size  # balance holds only for feasible demands (erratum E12)
+    # The taxes sum to zero only if the demands are feasible (thesis erratum E12).
+    assert abs(total) > 0.01 * size
 
 
 def test_permuting_the_agents_permutes_the_outcome():

@@ -81,7 +81,9 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
             now = payoff(c, own, rest)
             for name, link in c.links.items():
                 if ring(c.groups[name], link, i)[0] == i:
-                    continue  # the only member of a group has no successor
+                    # Skip an agent that is alone in its multicast group, because it has no next member to
+                    # quote a price for.
+                    continue
                 for factor in np.linspace(0.1, 3.0, 30):
                     quotes = {q: table[i] for q, table in own.items()}
                     y, q1, q2, rho, *rest_of_entry = quotes[name]

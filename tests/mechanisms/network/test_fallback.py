@@ -142,9 +142,9 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                # For comparison, let the agents that share a public good keep prices for each pair of them,
-                # instead of one price offset each. Creating them with the price rule "padr" selects that
-                # layout.
+                # For comparison, keep one price for each pair of agents that share a public good, instead of
+                # one price offset per agent. An agent uses pairwise prices if it is created with the price
+                # rule "padr".
                 takers[i] = taker(c, Dynamics("padr"))
                 takers[i].follow(Dynamics("fast"))
         late = 0

@@ -1,4 +1,6 @@
-"""Test the shortcuts that keep crowded links cheap, and the safeguard against oscillating prices."""
+"""Test the optimisations that reduce computation and traffic for links with many users, and the safeguard
+against oscillating prices.
+"""
 
 from functools import partial
 
@@ -83,7 +85,9 @@ def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums
 
 def test_a_price_converges_although_demand_is_steeper_than_reported():
     price = RowPrice(Dynamics(start=0.0, corners=True), 4.0)
-    for _ in range(400):  # the step must be halved twice, and the price reverses in every second move
+    # The price changes direction in every second update, and converges only after its step size has been
+    # halved twice.
+    for _ in range(400):
         price.update(max(0.0, 10.0 - 3.0 * price.announce()), 1.0, 1.0)
     assert price.price == pytest.approx(2.0, rel=1e-9)
 
@@ -97,7 +101,8 @@ def test_a_constant_excess_does_not_shorten_the_step():
 
 
 def test_a_crowded_link_stops_when_only_rounding_error_is_left():
-    # Two ulps of unused capacity on this link are worth more than 16 times any agent's own rounding error.
+    # The run must stop although rounding leaves some capacity unused. On this link, the value of just two
+    # ulps (units in the last place) of capacity exceeds 16 times any single agent's rounding error.
     weights = np.random.default_rng(1).uniform(1, 2, 200)
     utilities = {i: {"family": "log", "w": w} for i, w in enumerate(weights.tolist())}
     loaded = from_python.load(nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear")

@@ -209,15 +209,16 @@ GOOD = (1.0, -2.0, 3.0, (("l", 1.0, 0.0), ("m", 0.0, -2.0)), False)
         (((1.0, 2.0), ()), True),
         (((1.0, 2.0), (("l", GOOD),)), True),
         (((1.0,), ()), False),  # a number is missing
-        (((1.0, 2), ()), False),  # an int instead of a float
+        (((1.0, 2), ()), False),  # An int is not accepted in place of a float.
         # The Hessian entries sent for link "n" must not refer to links whose names sort before "n".
         (((1.0, 2.0), (("n", GOOD),)), False),
         (((1.0, 2.0), (("l", GOOD[:3]),)), False),
         (((1.0, 2.0), (("l", (-1.0, *GOOD[1:])),)), False),  # a negative price
-        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),  # an equality's price may be negative
+        # An equality constraint may have a negative price.
+        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),
         (((1.0, 2.0), (("l", (*GOOD[:4], 0.0)),)), False),
-        (((1.0, 2.0), (("l", (*GOOD[:3], (("l", -1.0, 0.0),), False)),)), False),  # negative curvature
-        # the link's own curvature is missing
+        (((1.0, 2.0), (("l", (*GOOD[:3], (("l", -1.0, 0.0),), False)),)), False),  # Curvature is negative.
+        # The Hessian's diagonal entry for link "l" is missing.
         (((1.0, 2.0), (("l", (*GOOD[:3], (("m", 1.0, 0.0),), False)),)), False),
         (((1.0, 2.0), (("", GOOD),)), False),
         ((1.0, 2.0), False),

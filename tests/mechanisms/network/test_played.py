@@ -16,7 +16,7 @@ from vicinal.mechanisms.network.prices.taker import GapContribution
 
 def test_a_step_comes_back_from_a_snapshot_with_the_claim_that_was_made():
     contract = copy.copy(instances.corn()["a1"])
-    contract.valuation = Log(7.0)  # a misreported valuation
+    contract.valuation = Log(7.0)  # The agent misreports its valuation.
     # The agent's share is 0.5 after subtracting a tiny margin against rounding errors. Its term of the
     # duality gap uses the share before that subtraction, hence 0.5000000000005.
     claim = GapContribution(contract.valuation, 2.0, 0.7, contract.highest, 0.5000000000005)

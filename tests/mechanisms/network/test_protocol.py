@@ -308,7 +308,7 @@ def flooding(me="a", rounds=2):
         ((("l", (("b", (1.0, 2.0)),)),), True),
         ((("l", (("b", (1.0, 2.0)), ("c", (0.0, 0.0)))), ("m", (("c", (3.0,)),))), True),
         ((("l", (("b", (1.0,)),)),), False),  # a number is missing
-        ((("l", (("z", (1.0, 2.0)),)),), False),  # a quote from a non-member
+        ((("l", (("z", (1.0, 2.0)),)),), False),  # the agent z does not use this link
         ((("l", (("b", (1.0, -2.0)),)),), False),  # a negative price
         ((("l", (("b", (1, 2)),)),), False),  # ints instead of floats
         ((("x", ()),), False),  # an unknown link name

@@ -1,4 +1,6 @@
-"""Build standing networks from tables, and run their decisions."""
+"""Test helpers for standing networks, whose members decide on a new allocation in every interval. The
+helpers build a network from configuration tables and run its decisions.
+"""
 
 import itertools
 import math
@@ -31,7 +33,9 @@ def make_network(environment, mechanism, fallback, members=None, more=None, **de
 
 
 def start(network, inputs, **options):
-    """Start real members on the virtual network. Their first decision applies from ``START``."""
+    """Start a standing network's members with their production code on a simulated network. Their first
+    decision takes effect at the time ``START``.
+    """
     pools = {i: network.pool(i, inputs.get(i)) for i in network.graph}
     return VirtualStandingNetwork(
         network.config, pools, start=START - 1.1 * network.config.interval, **options
@@ -43,7 +47,9 @@ def latest(world):
 
 
 def decide(network, inputs, limit_of=None, memory=None, later=0):
-    """Run one decision in lockstep among the members in ``inputs``, and return the proposals and verdict."""
+    """Run one allocation decision in lockstep among the members in ``inputs``. Return each member's
+    proposed outcome and the result of checking those proposals.
+    """
     config, bids = network.config, {}
     for i, own in inputs.items():
         pool, fallback = network.pool(i, own), config.fallback_of(i)
@@ -59,7 +65,9 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
     near = {i: tuple(j for j in config.neighbours[i] if j in inputs) for i in sorted(inputs)}
 
     def play(i):
-        yield Say()  # stands for the roll call, because lockstep needs at least one round
+        # Lockstep needs at least one round. This empty one replaces the roll call, which counts the
+        # participants.
+        yield Say()
         return (yield from bids[i].play(AgentConfig(i, "n", near[i], near[i], {}, {}, 0), roll))
 
     proposals = lockstep.run({i: play(i) for i in near}, near).results

@@ -1,4 +1,6 @@
-"""Test that a decision's error bound is at least its distance from an independently computed optimum."""
+"""Test the error bound that a standing network reports with each allocation. The bound must be at least
+the allocation's distance from an independently computed optimum.
+"""
 
 import math
 import random
@@ -45,7 +47,9 @@ def distance_from_optimum(inputs, k, pool, shares):
 
 
 def check_goods(seed):
-    """Decide a random problem in round numbers among some of the members, and check the bound."""
+    """Allocate goods among some of a network's members, and check the reported error bound against the
+    true error. The problem's parameters are drawn at random from a few simple values.
+    """
     rng = random.Random(seed)
     unit, goods, members = rng.choice([1, 1000]), range(rng.choice([1, 1, 3])), "abcdef"[: rng.randint(2, 6)]
     fallback = {i: [unit * rng.choice([0, 0, 2, 5]) for _ in goods] for i in members}
@@ -116,7 +120,8 @@ def check_links(seed):
     routes = np.array([[users[j].get(i, 0.0) for j in names] for i in inputs])
     best = solve_links(routes, inputs, np.sum([fallback[i] for i in inputs], axis=0))
     distance = abs(best - [proposals[i].result["allocation"] for i in inputs]) @ routes
-    assert distance.max() <= verdict.figures["error"] + 1e-11 * unit  # the reference's own error
+    # The extra term allows for the error of the reference solver.
+    assert distance.max() <= verdict.figures["error"] + 1e-11 * unit
     return verdict
 
 
@@ -148,7 +153,7 @@ def test_the_bound_holds_for_wrong_results_and_rejects_them(check, seeds, monkey
 
 @dataclass
 class Log:
-    """The utility w log(1 + x) on [0, 20], continued by parabolas."""
+    """A utility that equals w log(1 + x) on [0, 20] and is extended quadratically outside that interval."""
 
     w: float
 

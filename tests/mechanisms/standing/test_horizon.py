@@ -1,5 +1,5 @@
-"""Test convex agents that re-plan at every decision. Energy is measured at the devices, including guard
-times.
+"""Test agents that solve their convex programs again in every interval, over a rolling horizon. Energy is
+measured at the devices, so it reflects the guard time by which each increase of a power limit is delayed.
 """
 
 import itertools
@@ -13,7 +13,8 @@ from tests.mechanisms.standing.support import START, decide, latest, make_networ
 from vicinal.node._standing.pool import NoDecision
 
 HOUR = 3600
-# The cheapest hours are the last ones before 7:00, so a car has no time to make up for a loss.
+# The cheapest hours are the last ones before the cars leave at 7:00. A car that gets less energy than planned
+# in those hours therefore has no time to catch up.
 TARIFF = {"start": "2027-01-01T00:00:00Z", "values": [3, 3, 3, 2.5, 2, 1.5, 1] + [4] * 17, "repeat": True}
 
 
@@ -34,7 +35,7 @@ def car(energy, hours, power=11, **more):
 
 
 class Meter:
-    """Records the limits that the devices of a network follow."""
+    """A test helper that starts a network and records every change of its devices' power limits."""
 
     def __init__(self, network, inputs):
         self.changes = defaultdict(list)
@@ -71,7 +72,9 @@ def test_a_scarce_period_costs_the_saving_that_it_offers():
 
 
 def check_night(seed):
-    """Charge random cars. If the first horizon is feasible, each must get all that its own power allows."""
+    """Simulate the charging of random electric cars. If the first hour's planning problem is feasible,
+    each car must receive its requested energy, or as much as its maximum charging power allows.
+    """
     rng = random.Random(seed)
     unit, hours, members = rng.choice([1, 1000]), rng.randint(2, 6), "abcd"[: rng.randint(2, 4)]
     fallback = {i: unit * rng.choice([0, 3, 3]) for i in members}

@@ -1,4 +1,6 @@
-"""Test that network files and private inputs are read correctly, or refused with the cause."""
+"""Test that network files and private inputs are read correctly, and that invalid ones are rejected with
+an error that names the cause.
+"""
 
 import builtins
 import io

@@ -1,4 +1,6 @@
-"""Test that every mechanism runs from a public network file and one private file per owner."""
+"""Test that a standing network can run every mechanism repeatedly, given a public network file and one
+private input file per member.
+"""
 
 import json
 from pathlib import Path
@@ -32,7 +34,7 @@ ROUTED = {
     i: own | ({"edge": "e"} if "cost" in own else {"source": "s", "sink": "t"}) for i, own in PLAYERS.items()
 }
 HUB, FEW = {"topology": {"links": "hub"}}, {"mechanism.rounds": 5}
-# Mechanism -> (an environment or a scenario, overrides).
+# The test case for each mechanism, as (an environment table or a scenario, overrides of its settings).
 CASES = {
     "apex-voting": ({"kind": "alternatives", "alternatives": ["x", "y", "z"]}, FEW),
     "apex-allocation": (
@@ -67,7 +69,7 @@ CASES = {
 
 
 def split(loaded):
-    """Return a scenario's public tables and each owner's input."""
+    """Split a scenario into its public configuration tables and each agent's private input."""
     data = loaded.resolved()
     section, inputs = data["environment"], {}
     del data["recovery"], data["record"]
@@ -127,7 +129,8 @@ def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     with start(network, {i: write(tmp_path / f"{i}.json", own) for i, own in inputs.items()}) as world:
         for _ in range(2):
             world.run(1)
-            # The single run takes everything from the scenario, except the members' random numbers.
+            # Compare the standing network's decision with a one-off run. That run uses the scenario's
+            # settings and inputs, but copies its random numbers from the network's members.
             rules, private = loaded.rules, {i: dict(own) for i, own in loaded.private.items()}
             first = configs[loaded.agents[0]]
             pairs = [

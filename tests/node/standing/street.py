@@ -1,4 +1,6 @@
-"""A small virtual standing network whose results can be computed by hand, and scripted faults for it."""
+"""A small simulated standing network (one that decides on a new allocation in every interval), with
+helpers that inject faults. Its results are simple enough to compute by hand.
+"""
 
 from dataclasses import replace
 
@@ -25,9 +27,10 @@ CONFIG = NetworkConfig(
 
 
 class ProportionalPool(Pool):
-    """Divides each resource in proportion to the members' weights, at the price 1.
+    """A test mechanism that divides each resource in proportion to the members' weights, at the price 1.
 
-    The input ``extra`` adds steps to the member's share of the last resource, like a faulty mechanism.
+    The input ``extra`` simulates a faulty mechanism. It adds that many rounding units (``CONFIG.step``) to
+    the member's share of the last resource.
     """
 
     def __init__(self, weight):
@@ -59,7 +62,8 @@ class ProportionalBid(Bid):
 
 
 class Street(VirtualStandingNetwork):
-    """By default a sells, c buys, and the shares of power are 3, 6 and 9.
+    """A simulated standing network in which the members a, b and c share electric power and water. By
+    default their shares of power are 3, 6 and 9, so a sells and c buys.
 
     Time starts at 995. Decision 101 is made from time 1000 and applies from 1010.
 
@@ -99,7 +103,9 @@ class Street(VirtualStandingNetwork):
         self.sites[name].ledger = Ledger.open(None, self.config, name)
 
     def withhold_outcome(self, name):
-        """Drop all messages to a member from the last round of the vote on. Return the undo function."""
+        """Keep a member from learning the outcome of a vote, by dropping all messages to it once the
+        vote's last round begins. Return a function that restores delivery.
+        """
         client, deliver = self.sites[name].client, self.sites[name].client.on_message
         last_round = []
 

@@ -1,5 +1,5 @@
-"""Test standing networks with real mechanisms under random faults, for memory growth, and with a varying
-capacity.
+"""Test standing networks that run real mechanisms. The tests cover random faults, growth of memory use
+over many decisions, and a capacity that varies over time.
 """
 
 import gc
@@ -29,7 +29,8 @@ def test_members_keep_no_objects_from_old_decisions(street):
     counts = []
     for decisions in (10, 100):
         street.run(decisions)
-        # Leave out two bounded stores: the cache of decoded statuses, and sqlite3's references to cursors.
+        # Count the live objects to detect a leak. Exclude the cache of decoded status messages and sqlite3's
+        # weak references to cursors, because both are bounded in size.
         status._known.cache_clear()
         gc.collect()
         counts.append(sum(type(item) is not weakref.ref for item in gc.get_objects()))
@@ -46,6 +47,6 @@ def test_base_load_member_varies_the_capacity_of_the_others():
             network.set_input("h", {"floor": load, "ceiling": load, "expires": network.now + 2 * INTERVAL})
             network.run(2)
             assert [site.device.limit for site in network.sites.values()] == [(share,), (share,), (load,)]
-        network.run(1)  # the last forecast has expired
+        network.run(1)  # Member h's last load forecast expires, so its original input applies again.
         assert [site.device.limit for site in network.sites.values()] == [(3.0,), (3.0,), (14.0,)]
         assert network.peak == (20.0,)

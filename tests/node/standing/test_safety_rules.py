@@ -1,5 +1,5 @@
-"""Test that every safety rule is needed: its scenario is safe with the rule, and violates a guarantee without
-it.
+"""Test that every safety rule of standing networks is necessary. Each rule has a fault scenario that is
+safe with the rule, and that violates a guarantee once the rule is removed from the source code.
 """
 
 import __future__
@@ -26,7 +26,9 @@ MOVED = {"a": (0.0, 0.0), "b": (6.0, 12.0), "c": (12.0, 24.0)}
 
 
 def needs(method, rule, replacement, guarantee="capacity"):
-    """Declare that a scenario violates a guarantee if ``rule`` is replaced in the source of ``method``."""
+    """Return a decorator that registers a fault scenario as a mutation test. The scenario must violate
+    ``guarantee`` if the text ``rule`` in the source of ``method`` is changed to ``replacement``.
+    """
 
     def register(scenario):
         SCENARIOS[scenario.__name__] = scenario
@@ -102,7 +104,8 @@ def acknowledgement_from_an_earlier_process_has_the_same_revision(street):
     street.delays["a", "schedule"] = ()
     street.run_until(1009.9)
     street.restart("a")
-    # Repeat the revision, as after the loss of the ledger on a machine whose clock was set back.
+    # Issue a schedule that reuses the old schedule's revision number. This can happen if a member loses its
+    # ledger and its clock is set back.
     sender = site.member._account.sender
     sender._issue(old.steps, old.revision - 1)
     street.call_at(1010.5, lambda: site.member.acknowledge(old.id))
@@ -156,7 +159,8 @@ def seller_loses_its_ledger(street):
     street.audit.reports.clear()
     street.restart("a")
     street.run_until(1025)
-    street.sites["a"].ledger.write(lost)  # lets the audit compare all entries
+    # Restore the lost entry, so that the audit can compare the ledgers of all members.
+    street.sites["a"].ledger.write(lost)
 
 
 @needs(Ballot._decide, "everybody and config.describe_excess", "config.describe_excess")
@@ -208,12 +212,15 @@ def others_decide_again_without_a_member_that_had_prepared(street):
 @needs(Member._enter, "account.recall(number)", "pass")
 def all_clocks_are_set_back(street):
     street.run_until(1005)
-    street.isolate("c")  # c's schedule keeps decision 101, while later decisions displace it at a and b
+    # The isolated member c keeps decision 101 in its schedule, while a and b replace it with later decisions.
+    street.isolate("c")
     street.run_until(1055)
     for site in street.sites.values():
         site.skew = -70.0
         site.device.check_clock()
-    street.peak = street.load  # the clocks differed while they were set one after another
+    # Reset the recorded peak load, because the clocks disagreed while the loop above set them back one by
+    # one.
+    street.peak = street.load
     street.run(4)
 
 

@@ -1,4 +1,5 @@
-"""Hide the names that Python lacks on the system named by PRETEND_SYSTEM, "macos" or "windows".
+"""Simulate another operating system by hiding the standard library features that are unavailable on it.
+The environment variable PRETEND_SYSTEM selects "macos" or "windows".
 
 Python imports this file at start-up if its folder is on PYTHONPATH, so it also applies to child processes.
 """
