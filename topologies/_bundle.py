@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 _MAX_DATA_BYTES = 64 * 2**20
-# File names that the user's files must not have. Those files are copied into run directories, containers and
-# workers' folders, where vicinal writes its own files under these names.
+# These file names are reserved for vicinal's own files in run directories, containers and workers' folders.
+# The user's files are copied to the same places, so they must have other names.
 _RESERVED = re.compile(
     r"(meta|resolved|result|failed|live|view|scenario|recorder|observer|part|agent-.*|host-\d+)\.json"
     r"|scenario\.toml|(accounts|events)\.jsonl|telemetry(\.parquet)?|convergence\.png|said"

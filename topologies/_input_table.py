@@ -1,4 +1,6 @@
-"""Read a study's table: the inputs of a standing network's members over time (docs/standing-study.md)."""
+"""Read a table of members' private inputs over time. The table drives a simulation of a standing network,
+which repeats a mechanism at fixed intervals (docs/standing-study.md).
+"""
 
 from __future__ import annotations
 
@@ -33,16 +35,18 @@ if TYPE_CHECKING:
     from vicinal.topologies._table_file import TableFile
     from vicinal.topologies.agent_table import AgentRow
 
-# These columns describe their own row, and are not keys of the mechanism's input.
+# These columns hold metadata about a row. They are not part of the private input that the mechanism receives.
 _ROW_KEYS = ("tag", "expires", "online")
-# The keys of the inputs that have no model of their own.
+# These column names are recognised if the environment has no pydantic model that lists its input keys.
 _PLAIN_KEYS = ("value", "scores", "alone", "type", "needs")
 _SWITCH = dict.fromkeys(("yes", "true", "on", "1"), True) | dict.fromkeys(("no", "false", "off", "0"), False)
 
 
 @dataclass(frozen=True, slots=True)
 class InputChange:
-    """One member's state from a Unix time on: its update of the base input, and whether its agent runs."""
+    """A change to one member that takes effect at a given Unix time. It holds the new values of the
+    member's private input, and whether the member's agent is online.
+    """
 
     time: float
     member: str
@@ -52,7 +56,7 @@ class InputChange:
 
 @dataclass(frozen=True)
 class InputTable:
-    """The validated inputs of a study.
+    """A validated table of the members' private inputs over time.
 
     Attributes:
         pools: each member's mechanism, with its first row as the base input.
@@ -72,7 +76,8 @@ class InputTable:
 def load_inputs(
     network: NetworkFile, path: str | Path, options: Mapping[str, Any], notes: list[str]
 ) -> InputTable:
-    """Read a table with the columns time, agent and keys of the input, and validate every row.
+    """Read and validate a table of members' private inputs over time. It has a time column, an agent
+    column and one column per input parameter.
 
     Args:
         options: keys of ``TableFile`` and ``TimeOptions``.
@@ -100,7 +105,8 @@ def _read(network: NetworkFile, table: TableFile, timing: TimeOptions, notes: li
     written = [" ".join(row.said.pop(name, "") for name in time_columns).strip() for row in rows]
     _match_keys(network.adapter, table, header, [row.said for row in rows], notes)
     timeline = Timeline(timing, time_columns[-1], rows, written, members, notes)
-    # Take these cells out first, so that a tag or a date such as 1.5.2027 is not read as a number.
+    # Remove the metadata and time cells before parsing numbers, so that a tag or a date such as 1.5.2027 is
+    # not read as a number.
     keys = (*_ROW_KEYS, *network.adapter.time_keys)
     texts = [{key: row.said.pop(key) for key in keys if key in row.said} for row in rows]
     parse_cells([(row.place, row.said) for row in rows], table, separator, KEY, notes)
@@ -161,7 +167,9 @@ def _match_keys(
     rows: list[dict[str, Any]],
     notes: list[str],
 ) -> None:
-    """Rename the columns to the keys of the input in place, and remove unrelated columns."""
+    """Rename each column to the input parameter that it matches, and remove unrelated columns. This
+    modifies ``rows`` in place.
+    """
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         found = {key: find_column(name, header, f"{KEY}.columns") for key, name in wanted.items()}
@@ -171,12 +179,13 @@ def _match_keys(
             row.update(kept)
         return
     known, before = _list_keys(adapter), {name for row in rows for name in row}
-    if known is None:  # the user's environment may take any key
+    if known is None:  # a user-defined environment may accept any input parameter
         known = {*_PLAIN_KEYS, *_ROW_KEYS}
         spelt = set(map(fold_header, known))
         others = {name.partition(".")[0] for name in before if not _is_label(name)}
         known |= {name for name in others if fold_header(name) not in spelt}
-    # Ignoring a misspelt column of times or words would change the result unnoticed.
+    # Reject a column name that looks like a misspelt parameter. If that column holds times or words, it would
+    # otherwise be dropped as unrelated, which would silently change the result.
     given = {fold_header(name.partition(".")[0]) for name in before}
     absent = [key for key in known if len(key) > 3 and fold_header(key) not in given]
     for name in sorted(before):
@@ -192,7 +201,9 @@ def _is_label(column: str) -> bool:
 
 
 def _list_keys(adapter: StandingAdapter) -> set[str] | None:
-    """Return the columns that the environment knows, or None if it has no model of an input."""
+    """Return the column names that the environment accepts, or None if it has no pydantic model that lists
+    its input parameters.
+    """
     environment, keys = adapter.environment, {*_ROW_KEYS, *adapter.common_keys, *adapter.time_keys}
     if environment.takes_utilities:
         return keys | {key for model in GIVEN.values() for key in keys_of(model)} - {"agents", "seed"}
@@ -204,7 +215,9 @@ def _list_keys(adapter: StandingAdapter) -> set[str] | None:
 
 
 def _create_empty_pool(network: NetworkFile, member: str) -> OwnerPool:
-    """Return the pool of a member without rows, which is valid for a relay or a link."""
+    """Return an ``OwnerPool`` with an empty private input, for a member that has no rows in the table. An
+    empty input is valid for a member that is a relay or a network link.
+    """
     with contextlib.suppress(ScenarioError):
         return network.pool(member)
     raise invalid(KEY, f"has no row for {member}", "a row with its first input")
@@ -248,9 +261,12 @@ class _History:
         self.changes.append(InputChange(time, self.member, values | own, online))
 
     def _merge(self, cells: Mapping[str, Any], time: float) -> dict[str, Any]:
-        """Apply a row to the cells so far, and return them as an input."""
+        """Merge a row into the values from the member's earlier rows, and return the resulting private
+        input.
+        """
         adapter, earlier = self.network.adapter, self._cells if time < self._expires else self._first
-        # Spreadsheets capitalise words such as "vehicle".
+        # Ignore case in the cell that names the kind of input, because spreadsheets capitalise words such as
+        # "vehicle".
         kind = {key: fold(str(cells[key])) for key in cells.keys() & {adapter.kind_key}}
         cells = {**cells, **(kind if _list_keys(adapter) else {})}
         kept = adapter.merge(self._nest(earlier), kind) if kind and earlier else None

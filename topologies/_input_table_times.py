@@ -1,4 +1,4 @@
-"""The options of a study's table, and the placement of its rows in time."""
+"""Determine the time of each row in a table of members' inputs, and read the options that control this."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _TIME_COLUMNS = (("time", "timeofday", "clock"), ("timestamp", "datetime", "date
 
 
 class TimeOptions(BaseModel):
-    """How to read the times of a study's table (docs/standing-study.md)."""
+    """The options for reading the times in a table of members' inputs (docs/standing-study.md)."""
 
     model_config = TableFile.model_config
 
@@ -134,7 +134,7 @@ class Timeline:
         return f"{datetime.fromtimestamp(time, self.zone):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
 
     def resolve_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, Any]:
-        """Return a row's cells with the times among them as Unix times.
+        """Return a copy of a row's cells in which dates and clock times are converted to Unix times.
 
         A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which
         precedes the row, and ``arrive``, which precedes the row's ``depart``.
@@ -152,7 +152,9 @@ class Timeline:
         return found
 
     def read_end(self) -> float | None:
-        """Return the Unix time of the option ``until``. A bare clock time follows the first row."""
+        """Return the Unix time of the option ``until``. A clock time without a date means its first
+        occurrence after the table's earliest row.
+        """
         if self._options.until is None:
             return None
         with _reporting(f"{KEY}.until"):
@@ -162,7 +164,9 @@ class Timeline:
         return end
 
     def _place(self, written: WrittenTime, after: float) -> float:
-        """Return the Unix time of a cell. Without a date, it is the first occurrence after the given time."""
+        """Convert a cell's time to Unix time. A clock time without a date means its first occurrence after
+        the Unix time ``after``.
+        """
         now = datetime.fromtimestamp(after, written.zone or self.zone)
         passed = written.seconds <= 3600 * now.hour + 60 * now.minute + now.second
         return written.resolve(now.date() + timedelta(days=passed), self.zone)
@@ -192,7 +196,8 @@ class Timeline:
     def _cross_midnight(
         self, written: list[WrittenTime], members: Sequence[str], notes: list[str]
     ) -> list[WrittenTime]:
-        """Move the clock times before the start of the table's day to the next day.
+        """Handle a table that runs past midnight. Clock times that are earlier than the start of the
+        table's day are moved to the next day.
 
         The day starts at midnight or with the first row, whichever keeps each member's rows in order.
         """

@@ -1,4 +1,6 @@
-"""Adapt the links that the ``capacities`` argument creates to the user's names and graph."""
+"""Match the network links in the ``capacities`` argument of ``vicinal.run`` with the user's link names and
+graph nodes.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ def assign_link_ids(names: Iterable[Any], nodes: Mapping[str, Hashable], notes: 
 
 
 def rename_needs(needs: Any, ids: Mapping[str, str]) -> None:
-    """Replace the links' names by their ids in each agent's list or table of needs, in place."""
+    """Replace link names by link ids in ``needs``, which gives the links that each agent needs. This
+    modifies ``needs`` in place.
+    """
     for agent, own in needs.items() if isinstance(needs, dict) else ():
         if isinstance(own, Mapping):
             needs[agent] = {ids.get(str(name), name): amount for name, amount in own.items()}
@@ -33,7 +37,9 @@ def rename_needs(needs: Any, ids: Mapping[str, str]) -> None:
 
 
 def restrict_needs(needs: dict[str, list[str]], edges: Iterable[Iterable[str]], notes: list[str]) -> None:
-    """In a graph of agents and links, let each agent need only the links next to it, in place."""
+    """Restrict the links that each agent needs to those adjacent to it, in a graph whose nodes are agents
+    and links. This modifies ``needs`` in place.
+    """
     pairs = set(map(frozenset, edges))
     near = {i: [link for link in links if {i, link} in pairs] for i, links in needs.items()}
     if near != needs:

@@ -1,5 +1,6 @@
-"""Read the public file of a standing network: a scenario without private inputs, with the tables
-``[decisions]`` and ``[fallback]``. See docs/standing-mechanisms.md.
+"""Read the public configuration file of a standing network, which repeats a mechanism at fixed intervals.
+The file is a scenario without private inputs, plus the tables ``[decisions]`` and ``[fallback]``. See
+docs/standing-mechanisms.md.
 """
 
 from __future__ import annotations
@@ -43,7 +44,9 @@ _REFUSED = {
 
 
 class _Decisions(BaseModel):
-    """The ``[decisions]`` table. It is as strict as a scenario's sections, but is not one of them."""
+    """The ``[decisions]`` table of a network file. It is validated as strictly as a scenario section, but
+    is not part of the scenario format.
+    """
 
     model_config = Section.model_config
 
@@ -86,7 +89,7 @@ class NetworkFile:
         return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
 
     def pool(self, member: str, source: Any = None) -> OwnerPool:
-        """Return the mechanism as one member uses it.
+        """Return an ``OwnerPool``, which combines the network's mechanism with one member's private input.
 
         Args:
             source: the owner's input: the path of a TOML or JSON file, a mapping, a utility object, or None
@@ -159,7 +162,9 @@ def _read_decisions(table: Any) -> _Decisions:
 
 
 def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, pooled: bool) -> StandingAdapter:
-    """Validate the scenario's part of a network file, which is completed in place."""
+    """Validate the scenario sections of a network file, and return the ``StandingAdapter`` for its
+    environment. Missing settings are added to ``data`` in place.
+    """
     data.setdefault("name", scenario._default_name(path))
     data.setdefault("environment", {})
     scenario.find_own(data, path.parent)
@@ -192,7 +197,9 @@ def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, poo
 
 
 def _read_fallback(table: Any, adapter: StandingAdapter) -> dict[str, Vector]:
-    """Return every member's fallback share of each resource. Members that the table omits have 0."""
+    """Return the share of each resource that each member may use when no decision is reached. Members that
+    the ``[fallback]`` table omits get 0.
+    """
     graph, capacities = adapter.network.graph, adapter.list_capacities()
     if not isinstance(table, dict):
         raise invalid("fallback", f"got {shown(table)}", "a table: member = its share without a decision")

@@ -1,4 +1,4 @@
-"""Read and validate one owner's private input to a standing network.
+"""Read and validate the private input that one member's owner supplies to a standing network.
 
 The base input comes from the owner's file or program and may name code. Updates may arrive as messages, so
 they can neither name code nor pass new text, such as a file name, to it.
@@ -44,7 +44,8 @@ _FAMILIES = {
 
 
 class OwnerPool(Pool):
-    """A mechanism together with one owner's base input; see ``NetworkFile.pool``.
+    """A mechanism together with one member's base input, which is the private input before any updates.
+    See ``NetworkFile.pool``.
 
     Attributes:
         base: the base input as JSON data.
@@ -83,7 +84,9 @@ class OwnerPool(Pool):
             raise NoDecision(f"the input cannot be used: {error}") from error
 
     def _refuse_code(self, values: Mapping[str, Any]) -> None:
-        """Raise ``Invalid`` if an update names other code than the base input, or gives it new text."""
+        """Raise ``Invalid`` if an update of the private input names a class or function that the base
+        input does not. Also raise it if the update would pass a new string to the user's code.
+        """
         classes = self._adapter.list_classes(self._member, values)
         for key, name in classes.items():
             if self._classes.get(key) != name:
@@ -99,7 +102,9 @@ class OwnerPool(Pool):
 
     @contextlib.contextmanager
     def _reporting(self) -> Iterator[None]:
-        """Convert the errors of validation to an ``InputError`` of one line, in the keys of the input."""
+        """Convert validation errors to a one-line ``InputError`` that names the keys of the member's input
+        instead of scenario keys.
+        """
         try:
             yield
         except ValidationError as error:
@@ -114,7 +119,9 @@ class OwnerPool(Pool):
         raise InputError(". ".join(lines[:_MOST_PROBLEMS])) from None
 
     def _rename(self, problem: Problem) -> str:
-        """Format a problem without the part of its key that locates an agent's entry in a scenario."""
+        """Format a validation error for a member's input. Remove the prefix of the error's key that
+        locates the agent's entry in a scenario, such as ``utilities.agents.NAME``.
+        """
         key = problem.key
         for table, name in {
             self._adapter.environment.agent_table or "": "",
@@ -126,7 +133,7 @@ class OwnerPool(Pool):
 
 
 def _describe(member: str, source: Any) -> Mapping[str, Any]:
-    """Return the keys of an input that a program passed."""
+    """Convert a private input passed from Python, such as a utility object, to a mapping of parameters."""
     if source is None or isinstance(source, Mapping):
         return source or {}
     if isinstance(source, OwnerPool):
@@ -144,7 +151,9 @@ def _describe(member: str, source: Any) -> Mapping[str, Any]:
 
 
 def _to_json(value: Any, keys: _Keys = ()) -> Any:
-    """Return a copy of an input as JSON data, with times as text. Raise ``Invalid`` if there is none."""
+    """Return a copy of an input as JSON data, with times as text. Raise ``Invalid`` if the input cannot be
+    converted.
+    """
     if len(keys) > _DEEPEST:
         raise invalid(key_path(keys[:1]), "is nested too deeply", f"at most {_DEEPEST} levels")
     if hasattr(value, "tolist"):

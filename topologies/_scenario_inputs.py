@@ -89,7 +89,8 @@ def describe_default_draw(
     stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
     *sections, _ = kind.agent_table.split(".")
     if len(sections) > 1:
-        # Other tables of the section say nothing about the values, although they have keys such as `file`.
+        # Look only at the subtable that holds the agents' values. The section's other subtables may also have
+        # keys such as `file`, but those keys do not specify the values.
         stated = stated.get(sections[0], {}).get(sections[1], {})
     if _has_key(stated, _STATED | {kind.agent_table.rpartition(".")[2]}):
         return []

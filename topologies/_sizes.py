@@ -1,4 +1,6 @@
-"""Count a scenario's agents, edges and numbers, to refuse one that is too large before it is built."""
+"""Count a scenario's agents, edges and input values, so that an oversized scenario is rejected before it
+is built.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,8 @@ if TYPE_CHECKING:
 
     Screen = Callable[[Scenario, ProblemSize, int], None]
 
-# The bytes that loading takes for each agent, directed edge and number; see benchmarks/memory.py.
+# The memory in bytes that loading a scenario takes per agent, per directed edge and per number in the private
+# inputs; see benchmarks/memory.py.
 _AGENT, _EDGE, _NUMBER = 800, 300, 45
 _CONTAINERS, _NUMBERS = (dict, list, tuple), (float, int)
 
@@ -30,14 +33,17 @@ _screen: ContextVar[tuple[Screen | None, bool]] = ContextVar("screen", default=(
 
 
 class TooLarge(Exception):
-    """A scenario exceeds a limit. The message names the limit and an alternative, but not the file."""
+    """A scenario exceeds a size limit. The error message names the limit and suggests what to do instead,
+    but does not name the scenario file.
+    """
 
 
 @contextlib.contextmanager
 def screening(screen: Screen, *, again: bool = False) -> Iterator[None]:
-    """Call ``screen`` before any scenario is built in the ``with`` block. It may raise ``TooLarge``.
+    """Install the size check ``screen`` for the ``with`` block. The check is called before each scenario
+    is built, and may raise ``TooLarge``.
 
-    Its arguments are the scenario, its size, and the estimated bytes of the parts that remain to be built.
+    The check receives the scenario, its size, and the estimated bytes of the parts that remain to be built.
     With ``again``, it is called once more when the private inputs are known.
     """
     token = _screen.set((screen, again))
@@ -48,7 +54,8 @@ def screening(screen: Screen, *, again: bool = False) -> Iterator[None]:
 
 
 def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
-    """Raise ``TooLarge`` if a scenario cannot be loaded, or fails the current ``screening``.
+    """Raise ``TooLarge`` if a scenario needs too much memory to load, or fails the size check that
+    ``screening`` installed.
 
     Args:
         graph: the scenario's graph, if it has already been built.
@@ -58,7 +65,7 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     else:
         size = spec.topology._count() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
     environment = plugins.environment(spec.environment.kind)
-    if is_bundled(type(environment)):  # a user's subclass may build other inputs
+    if is_bundled(type(environment)):  # the inherited count may be wrong for a user's subclass
         size = environment._count(spec, size)
     needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
     if (screen := _screen.get()[0]) is not None:
@@ -74,7 +81,7 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
 
 
 def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
-    """Raise ``TooLarge`` if a scenario that has been built fails the current ``screening``."""
+    """Raise ``TooLarge`` if a fully built scenario fails the size check that ``screening`` installed."""
     screen, again = _screen.get()
     if screen is not None and again:
         screen(spec, measure_size(graph, private), 0)
@@ -91,7 +98,9 @@ def lower_estimate(estimate: int) -> int:
 
 
 def read_limits() -> list[MemoryLimit]:
-    """Return the memory limits, the tightest first. Raise ``ScenarioError`` if their override is invalid."""
+    """Return the memory limits, the tightest first. Raise ``ScenarioError`` if the environment variable
+    that overrides them is invalid.
+    """
     try:
         return sorted(find_limits())
     except ValueError as error:
@@ -99,7 +108,7 @@ def read_limits() -> list[MemoryLimit]:
 
 
 def loading_memory(size: ProblemSize) -> int:
-    """Estimate the bytes of a loaded scenario."""
+    """Estimate the memory use of a loaded scenario, in bytes."""
     return _AGENT * size.agents + _EDGE * size.edges + _NUMBER * size.numbers
 
 

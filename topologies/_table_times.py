@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 DAY = 86_400.0
 EXPECTED = "a time such as 18:30, 6:30 PM, 2027-01-05 18:30 or 2027-01-05T18:30+01:00, or Unix seconds"
-# Unix seconds lie in this range, from 2001 to 2286. Smaller numbers are probably hours or spreadsheet dates.
+# A number is read as a Unix time only in this range, which covers the years 2001 to 2286. Smaller numbers are
+# probably hours or spreadsheet dates.
 UNIX_TIMES = (1e9, 1e10)
 _CLOCK = re.compile(
     r"(?:(?P<date>.*?)(?:,? +| *T))??"
@@ -42,7 +43,7 @@ class TimeError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class WrittenTime:
-    """A time as a cell gives it.
+    """A time as written in a table cell, which may lack a date or a time zone.
 
     Attributes:
         day: the date, or None for a bare clock time.
@@ -55,7 +56,8 @@ class WrittenTime:
     zone: tzinfo | None = None
 
     def resolve(self, day: date, zone: tzinfo | None) -> float:
-        """Return the Unix time, using the given day and zone if the cell has none. The zone None is local.
+        """Return the Unix time, using the given day and zone if the cell has none. A ``zone`` of None
+        means local time.
 
         Raises:
             TimeError: if daylight saving time skips or repeats this clock time.
@@ -97,7 +99,9 @@ def parse_time(text: str, *, day_first: bool | None) -> WrittenTime:
 
 
 def detect_day_first(texts: Iterable[str]) -> bool | None:
-    """Return whether dates such as 1/5/2027 begin with the day, or None if the cells leave it open."""
+    """Return whether dates such as 1/5/2027 begin with the day, or None if the cells do not determine the
+    order.
+    """
     found = filter(None, map(_SLASHED.match, (_WEEKDAY.sub("", text) for text in texts)))
     orders = {int(each[1]) > 12 for each in found if max(int(each[1]), int(each[2])) > 12}
     return orders.pop() if len(orders) == 1 else None

@@ -108,7 +108,7 @@ def utilities(
             if not (inside(lowest, eta) and inside(highest, eta)):
                 text = f"agent {agent}: {section.class_} declares curvatures from {lowest!r} to {highest!r}"
                 problems.append(Problem(key, text, rule(eta)))
-    if problems and section.agents is None:  # all agents share one section, so report the error once
+    if problems and section.agents is None:  # all agents have the same settings, so report one error
         more = f" (and {len(problems) - 1} more agents likewise)" if len(problems) > 1 else ""
         problems = [Problem(problems[0].key, f"{problems[0].got}{more}", problems[0].expected)]
     if problems:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.layout import Places
 
-MOST_DRAWN = 60  # graphs with more agents are unreadable in a terminal and are summarised
+MOST_DRAWN = 60  # Graphs with more agents are unreadable in a terminal, so they are summarised.
 # The exact diameter is shown for trees and for graphs with at most this many agents. Other graphs get a lower
 # bound.
 MOST_EXACT = 500

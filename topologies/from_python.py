@@ -123,7 +123,8 @@ def load(
     except ScenarioError as error:
         unknown = f"{path}: mechanism.name: "
         if kind is None and not told and str(error).startswith(unknown):
-            # The other errors concern the default environment, which the user did not ask for.
+            # Report only the error in the mechanism's name. The other errors concern the default environment,
+            # which the user did not ask for.
             raise ScenarioError(str(error).partition("\n")[0]) from None
         first, rest = str(error).split("\n")[:MOST_LINES], str(error).split("\n")[MOST_LINES:]
         if not rest or not table.agents:
@@ -203,7 +204,7 @@ def _read_capacities(capacities: Any, notes: list[str]) -> Any:
 
 
 def _describe_draw(source: Any, seed: int) -> str:
-    """Return the notice that utilities were drawn because none were given."""
+    """Return a notice that the utilities were sampled at random because the user gave none."""
     notice = (
         f"no utilities were given, so they were drawn at random (seed {seed}); pass utilities= to set them"
     )

@@ -296,7 +296,9 @@ def agent_ids(n: int) -> list[str]:
 
 
 def _size(agents: int, edges: int, degree: int = 0) -> ProblemSize:
-    """Return the size of an undirected graph. Its largest degree is at least the mean."""
+    """Return the ``ProblemSize`` of an undirected graph. The mean degree serves as a lower bound on the
+    largest degree.
+    """
     edges = 2 * max(0, min(edges, agents * (agents - 1) // 2))
     return ProblemSize(agents, edges, max(degree, -(-edges // max(1, agents))))
 

@@ -97,7 +97,7 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
     elif keys == ("broker", "url"):
         got = "got a string that is not a broker URL"  # omit the value, which may contain a password
     if isinstance(value, str) and "did you mean" not in expected:
-        # A field's description quotes its allowed values; use them as spelling suggestions.
+        # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
         expected += did_you_mean(value, _QUOTED.findall(expected))
     return Problem(key_path(keys), got, expected)
 

@@ -222,7 +222,9 @@ class LoadedScenario:
 
     @property
     def _thins_record(self) -> bool:
-        """Whether a long run's record is thinned. By default it is, unless ``record.every`` is given."""
+        """Whether a long run keeps the measurements of fewer rounds. By default it does, unless the
+        scenario sets ``record.every``.
+        """
         record = self.spec.record
         if record.thin is not None:
             return record.thin
@@ -245,7 +247,9 @@ class LoadedScenario:
             # version's runs.
             del plain["defaults"]
         if self._thins_record:
-            plain["record"]["thin"] = True  # the resolved scenario always states record.every
+            # The resolved scenario always sets record.every, which would otherwise turn off record.thin on
+            # reloading.
+            plain["record"]["thin"] = True
         if spec.record.agents == Record().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does
             # not change.

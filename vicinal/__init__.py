@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from vicinal.runner import run_async as run_async
     from vicinal.runner import sweep as sweep
 
-# A checkout reaches the top-level folders through symbolic links. An unpacked sdist has no links, so search
-# the parent folder too.
+# In a checkout, subpackages such as `node` are symbolic links to the repository's top-level folders. An
+# unpacked sdist lacks these links, so search the parent folder for subpackages too.
 if not os.path.isdir(f"{__path__[0]}/node"):
     __path__.append(os.path.dirname(__path__[0]))
 

@@ -6,7 +6,8 @@ from vicinal.command import main
 
 if __name__ == "__main__":
     code = main()
-    # If Ctrl-C interrupted the most recent exec() of a string, as when a dataclass is created, CPython treats
-    # it as unhandled and exits by the signal instead of with this code.
+    # Ctrl-C may have interrupted the most recent exec() of a string, such as the one that creates a
+    # dataclass. CPython then treats the interrupt as unhandled, and exits by the signal instead of with
+    # `code`. Running another exec() prevents that.
     exec("")
     sys.exit(code)

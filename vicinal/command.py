@@ -9,9 +9,11 @@ import sys
 
 def main() -> int:
     """Run the command line; returns the exit code."""
-    # Imports create many long-lived objects, and the default threshold would collect after every 700.
+    # Run the garbage collector less often. Imports create many long-lived objects, and by default it would
+    # run after every 700 new objects.
     gc.set_threshold(200_000, 10, 10)
-    # By default, idle OpenBLAS threads spin for at least 2^26 cycles on cores that the agents need.
+    # Make idle OpenBLAS threads sleep sooner. By default they spin for at least 2^26 cycles on cores that the
+    # agents need.
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "16")
     # Stop pydantic from searching every installed package for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")

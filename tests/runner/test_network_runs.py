@@ -32,7 +32,8 @@ def test_a_virtual_run_keeps_its_promise_and_reports_errors_and_regrets(tmp_path
     assert result.errors[0] > 10 * result.errors[max(result.errors)]
     first, last = result.regrets[min(result.regrets)], result.regrets[max(result.regrets)]
     assert first > 100 * last
-    # The error series ends at the iteration that gave the outcome, two before the agents agreed to stop.
+    # The recorded errors end at the iteration that produced the outcome. The agents agreed to stop two
+    # iterations later.
     assert list(result.errors) == list(range(result.steps - 2))
     assert result.errors[result.steps - 3] == result.allocation_error
     written = json.loads((tmp_path / "run" / "result.json").read_text())

@@ -177,7 +177,7 @@ def test_without_a_terminal_many_that_seem_to_be_down_are_a_line_a_second():
     clock = Clock()
     agents = [f"a{i:02}" for i in range(40)]
     with Progress(screen, agents, clock=clock) as shown:
-        for k in range(1, 31):  # add one suspect every 0.1 s
+        for k in range(1, 31):  # every 0.1 s, one more agent is suspected to be down
             shown.update("a00", info(3, suspects=dict.fromkeys(agents[1 : k + 1], "down")))
             clock.now += 0.1
     first, second, third = file.getvalue().splitlines()

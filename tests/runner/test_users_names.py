@@ -40,7 +40,7 @@ def test_flows_with_one_route_keep_their_names(folder):
     result = run("s.toml")
     names = [row[0] for row in format_outcome(result, None).rows]
     assert names == ["backup: a to b", "video: a to b", "voice: b to a"]
-    # The stored scenario has labels instead of flows.
+    # The names must survive a rerun, although the stored scenario has only agent labels and no flows.
     again = run(f"{result.run_dir}/resolved.json")
     assert [row[0] for row in format_outcome(again, None).rows][:2] == names[:2]
 

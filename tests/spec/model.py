@@ -79,8 +79,8 @@ class Tree:
         self.edges = [(i, j) for i in range(self.size) for j in self.near[i]]
         index = {edge: k for k, edge in enumerate(self.edges)}
         self.at = index
-        self.tail = np.array([i for i, _ in self.edges])  # the agent i of each edge (i, j)
-        self.head = np.array([j for _, j in self.edges])  # the neighbour j of each edge (i, j)
+        self.tail = np.array([i for i, _ in self.edges])  # The agent i of each edge (i, j).
+        self.head = np.array([j for _, j in self.edges])  # The neighbour j of each edge (i, j).
         # The total demand beyond an edge (i, j) includes the totals beyond j's other edges (j, k). List these
         # pairs of edges, so that the totals can be added up.
         pairs = [(index[i, j], index[j, k]) for i, j in self.edges for k in self.near[j] if k != i]

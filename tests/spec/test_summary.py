@@ -325,8 +325,8 @@ def limit(mechanism: Summary, i: int, k: float) -> float:
 def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     tree = Tree(TREES[name])
     mechanism = make(kind, tree, thesis(tree.size, 3))
-    # Move the price parameter delta off its optimum. There, the "anchored" variants' best-response demands
-    # have zero derivatives, which would make this test trivial.
+    # Move the price parameter delta away from its optimal value. At that value, the "anchored" variants'
+    # best-response demands have zero derivatives, which would make this test trivial.
     if isinstance(mechanism, Weighted):
         mechanism = replace(mechanism, delta=1.3 * mechanism.delta)
     k = ranges(mechanism.v, kind)[0]

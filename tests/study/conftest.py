@@ -1,4 +1,4 @@
-"""Networks and tables for the tests of studies."""
+"""Fixtures for testing studies, which run a network through a table of timed inputs in virtual time."""
 
 import json
 
@@ -26,7 +26,9 @@ CARS = GOODS | {
 
 @pytest.fixture
 def study(tmp_path, capsys, monkeypatch):
-    """Return a function that runs a study without its figure, and returns the exit code and the summary."""
+    """Return a function that runs ``vicinal run --inputs`` without plotting. That function returns the
+    exit code and the run's summary.
+    """
 
     def run(network, table, *options, plot=False):
         if not plot:

@@ -12,7 +12,8 @@ from vicinal.node._standing.limits import Limits
 from vicinal.runner.commands._standing.study_output import format_summary
 from vicinal.runner.commands.cli import main
 
-# Each member demands sigma - price. The price is 0 until 2:00, when a's input of 0:30 makes it 2.
+# Each member demands the amount sigma - price. Member a raises its sigma at 0:30, which raises the price from
+# 0 to 2 at 2:00.
 DAY = "time,agent,theta,sigma\n0:00,a,-0.5,1\n0:00,b,-0.5,5\n0:30,a,,9\n"
 
 
@@ -23,7 +24,8 @@ def list_failures(summary):
 def test_limits_prices_and_payments_match_a_calculation_by_hand(study, tmp_path, capsys):
     code, summary = study(GOODS, DAY, "--set=inputs.until=4:00")
     assert (code, summary["decisions"], summary["end"]) == (0, 4, "2027-01-05T04:00:00+00:00")
-    # The shares are 1, 1, 7, 7 and 5, 5, 3, 3. Each rise comes 0.01 h late.
+    # The hourly shares are 1, 1, 7, 7 for member a and 5, 5, 3, 3 for member b. Each increase of a share is
+    # delayed by the guard time of 0.01 h.
     for member, hours, due in [("a", 16 - 0.07, 4), ("b", 16 - 0.05, -4)]:
         own = summary["members"][member]
         assert (own["resources"]["good-0"]["limit_hours"], own["due"]) == pytest.approx((hours, due))
@@ -73,7 +75,8 @@ def test_shared_links_are_listed_for_the_members_that_use_them(study):
     a, b, c = (
         max(each["peak_limit"] for each in own["resources"].values()) for own in summary["members"].values()
     )
-    # At the optimum both links are full, and b's marginal utility is the sum of the others'.
+    # At the optimum both links are full. Member b uses both, so its marginal utility is the sum of the
+    # marginal utilities of a and c.
     assert (a + b, b + c, 1 / (1 + b)) == pytest.approx((4, 9, 1 / (1 + a) + 1 / (1 + c)), abs=1e-3)
 
 

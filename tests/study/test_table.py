@@ -1,4 +1,4 @@
-"""Test how the table of a study is read."""
+"""Test the reading of the table of timed inputs that ``vicinal run --inputs`` takes."""
 
 import re
 from pathlib import Path
@@ -13,7 +13,9 @@ from vicinal.topologies._network_file import parse_network
 
 @pytest.fixture
 def read(tmp_path):
-    """Return a function that reads a table, and returns (hours after midnight, member, update) per row."""
+    """Return a function that reads a table of timed inputs. For each row, that function returns (hours
+    after midnight, member, update of the member's input).
+    """
 
     def load(text, network=GOODS, **options):
         (tmp_path / "day.csv").write_text(text)

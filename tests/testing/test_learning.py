@@ -213,7 +213,8 @@ def test_it_is_played_on_the_contracts_that_it_is_given():
     hears = samples.ring(4)
     play = {"build": builder(), "hears": hears, "utilities": samples.quadratics(hears, eta=5.0)}
     check_learning(Cournot, **play).raise_if_broken()
-    # Three rounds are too few to converge on this instance, so the report fails unless that check is skipped.
+    # Three rounds are too few to converge on this instance, so the report fails unless the convergence check
+    # is skipped.
     report = check_learning(Cournot, rounds=3, **play)
     assert report.broken == ("converges",)
     with pytest.raises(BrokenLaw, match="distance to the Nash message is left"):

@@ -23,9 +23,9 @@ from vicinal.topologies.from_python import load
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
-# The (mechanism, problem variant) pairs to test, at least one per mechanism. The variant "zeros" has two
-# agent types, and "corner" has bounded shares. Some checks can fail only with other settings; see
-# test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
+# The (mechanism, problem variant) pairs to test, at least one per mechanism. The problem variant "zeros" has
+# two agent types, and the variant "corner" has bounded shares. Some checks can fail only with other settings;
+# see test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
 CASES = [(name, "zeros" if name == "fair" else "random") for name in plugins.names()]
 CASES += [("private-goods", "corner"), ("summary", "zeros")]
 

@@ -489,9 +489,9 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
 
 
 def test_the_two_mistakes_that_are_none():
-    # Two cases in the table MISTAKES only look like errors. A single multicast group is valid, because each
-    # agent outside it counts as another group. The second case has five agents per constraint, which is
-    # enough to balance the budget off the equilibrium.
+    # Two scenarios in the table MISTAKES look invalid but are valid. The first declares only one multicast
+    # group, but each agent outside that group counts as another group. The second requires a balanced budget
+    # even off the equilibrium, and its five agents per constraint are enough for that.
     assert {name for name, (*_, said) in MISTAKES.items() if said is None} == {
         "one multicast group",
         "four agents a row off the equilibrium",

@@ -35,7 +35,7 @@ def read(
     Raises:
         Unreadable: naming the line.
     """
-    # Fail before spending a minute on parsing.
+    # Reject a file with too many edges now, because parsing it could take a minute.
     if text.count("\n") > MOST_EDGES + MOST_NODES or (form != "edges" and not names and _is_too_dense(text)):
         raise Unreadable(f"more than {MOST_EDGES} edges")
     rows, separator = rows_of(text, blanks=blanks)
@@ -72,7 +72,7 @@ def _is_too_dense(text: str) -> bool:
     last = text.rstrip().rpartition("\n")[2]
     if abs(len(re.findall(r"[^\s,;]+", last)) - lines) > _MORE:
         return False
-    allowed = MOST_EDGES + _MORE * lines  # headers and totals are not edges
+    allowed = MOST_EDGES + _MORE * lines  # allow for numbers in headers and totals
     nonzero = re.finditer(r"(?<![^\s,;])[-+0.]*[1-9]", text)
     return next(islice(nonzero, allowed, None), None) is not None
 

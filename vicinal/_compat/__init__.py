@@ -1,4 +1,4 @@
-"""Keep the names of released versions working, without warnings.
+"""Keep the module, class and function names from earlier releases working, without deprecation warnings.
 
 - ``names`` lists moved modules and renamed classes, and ``finder`` serves them.
 - ``members`` serves renamed methods and attributes, also where a user's subclass overrides them.

@@ -1,4 +1,4 @@
-"""An import hook that serves moved modules and renamed classes under their released names."""
+"""An import hook that makes moved modules and renamed classes available under their former names."""
 
 from __future__ import annotations
 
@@ -24,7 +24,9 @@ def install() -> None:
 
 
 def current_name(module: str) -> str:
-    """Return the current name of a module. The longest prefix that has moved decides."""
+    """Return the current name of a module. If several prefixes of the dotted name have moved, use the
+    longest.
+    """
     head, tail = module.removeprefix(_PREFIX), ""
     while head:
         if head in MODULES:
@@ -100,7 +102,9 @@ class _ExtendingLoader(SourceFileLoader):
 
 
 def _locate(module: ModuleType, name: str) -> str | None:
-    """Return a former attribute's location as ``module`` or ``module:name``, or None if it is unknown."""
+    """Return the current location of a module attribute that has moved or been renamed, as ``module`` or
+    ``module:name``. Return None for an unknown attribute.
+    """
     here = module.__name__
     if location := NAMES.get(here.removeprefix(_PREFIX), {}).get(name):
         return _PREFIX + location if ":" in location else f"{here}:{location}"

@@ -1,4 +1,5 @@
-"""Functions of the first release that only users' programs call. Each docstring names the replacement.
+"""Functions from the first release that are kept only for users' programs. Each docstring names the
+function's replacement.
 
 ``vicinal._compat.unprefixed`` serves them under their former module names.
 """
@@ -28,14 +29,14 @@ if TYPE_CHECKING:
 
 
 def judge(loaded: LoadedScenario, ended: RunReports) -> Result:
-    """Judge a run of any mechanism. Replaced by ``vicinal.runner.judge.result.judge``."""
+    """Evaluate a finished run of any mechanism. Replaced by ``vicinal.runner.judge.result.judge``."""
     from vicinal.runner.judge import result
 
     return result.judge(loaded, ended)
 
 
 def judged(loaded: LoadedScenario, ended: RunReports, warn: Callable[[str], None]) -> Result:
-    """Judge a run without saving its reports. Replaced by ``vicinal.runner.api.finish``."""
+    """Evaluate a finished run without saving its reports. Replaced by ``vicinal.runner.api.finish``."""
     return judge(loaded, ended)
 
 
@@ -126,7 +127,9 @@ def lines(evidence: RecordedRun) -> list[Check]:
 
 
 def last_step_of(result: Mapping[str, Any] | None) -> int | None:
-    """Find a run's last step. Replaced by ``vicinal.mechanisms.network.judging.record.last_step``."""
+    """Return the index of the iteration that produced a network run's final allocation. Replaced by
+    ``vicinal.mechanisms.network.judging.record.last_step``.
+    """
     from vicinal.mechanisms.network.judging.record import last_step
 
     if result is None or "link_prices" not in result:
@@ -178,7 +181,8 @@ class Held:
 
 @dataclass(slots=True)
 class Watch:
-    """An observer that stores each honest agent's last view of its neighbours.
+    """An observer that stores each honest agent's last view, which is the data that the agent derived from
+    its neighbours' messages.
 
     Attributes:
         last: each agent's contract and the last view that it responded to.
@@ -187,7 +191,7 @@ class Watch:
     last: dict[str, tuple[Any, Any]] = field(default_factory=dict)
 
     def answering(self, agent: str) -> Answering:
-        """Return an agent's best-response function, wrapped to store its views."""
+        """Return an agent's best-response function, wrapped to store its most recent input in ``last``."""
 
         def of(contract: Any) -> Answer:
             def answer(round_: int, view: Any) -> Any:
@@ -199,7 +203,9 @@ class Watch:
         return of
 
     def held(self, agent: str, value: Value) -> Held:
-        """Return an agent's unilateral payoff against its last view."""
+        """Return an agent's payoff as a function of its strategy, with its neighbours' last messages
+        fixed.
+        """
         contract, view = self.last[agent]
 
         def payoff(strategy: Strategy, round_: int) -> float:
@@ -215,7 +221,9 @@ class Watch:
 def on_network(
     stage: ExperimentSetup, results: Mapping[str, Mapping[str, Any]], agents: tuple[str, ...]
 ) -> dict[str, Held]:
-    """Return unilateral payoffs on a network. Replaced by ``DeviationModel.unilateral_payoffs``."""
+    """Return the agents' payoffs from unilateral deviations in a network mechanism. Replaced by
+    ``DeviationModel.unilateral_payoffs``.
+    """
     return {
         i: Held(pay) for i, pay in stage.lies.unilateral_payoffs(stage.loaded.game(), results, agents).items()
     }

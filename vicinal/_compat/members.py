@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from types import ModuleType
 
-# Members that users override: module -> (class, former name -> current name).
+# Renamed methods and attributes that users override, as {module: (class, {former name: current name})}.
 _OVERRIDABLE = {
     "vicinal.interface.mechanism": (
         "Mechanism",
@@ -27,18 +27,19 @@ _OVERRIDABLE = {
     "vicinal.interface.environment": ("Environment", {"spelt": "resolve", "wants": "agent_table"}),
     "vicinal.interface.deviations": ("DeviationModel", {"life": "protocol", "held": "unilateral_payoffs"}),
 }
-# Members that users only read, in the same form.
+# Renamed attributes that users read but do not override, in the same format as ``_OVERRIDABLE``.
 _READ_ONLY = {
     "vicinal.interface.game": ("FinishedRun", {"parts": "finished_components"}),
     "vicinal.runner.judge.components": ("Component", {"heard": "reported"}),
     "vicinal.runner.judge.result": ("Result", {"laws": "checks", "kept_promise": "passed"}),
 }
-# Overridable members that version 0.2 added without a predecessor, by class.
+# For each class, the overridable methods and attributes that are new in version 0.2 and have no former name.
 _ADDED = {
     "Mechanism": ("diagnostics", "outcome_keys"),
     "Environment": ("capacity_rule", "capacity_use", "match_names", "why_indivisible"),
 }
-# Settings whose fixed defaults of version 0.1 are now derived from the problem: module -> class -> defaults.
+# These scenario settings had fixed defaults in version 0.1, and are now derived from the problem. The format
+# is {module: {class: {setting: former default}}}.
 _DEFAULTS = {
     "vicinal.mechanisms.goods.sections": {
         "PrivateGoodsSection": {"eta": 25.0},
@@ -76,14 +77,18 @@ def _read_member(name: str, instance: object) -> Any:
 
 
 def _read_former_verdict(name: str, result: Any) -> Any:
-    """Return an attribute that results had in the first release, unless the judge uses the name itself."""
+    """Return an attribute that results had in the first release. If the mechanism computed a metric with
+    the same name, return that metric instead.
+    """
     from vicinal._compat.results import asked
 
     return result.numbers[name] if name in result.numbers else asked(result, name)
 
 
 def _uses_former_names(cls: type, renamed: Mapping[str, str]) -> bool:
-    """Return whether the class or one of its bases overrides a member under its name of version 0.1."""
+    """Return whether the class or one of its bases overrides a method or attribute using the name from
+    version 0.1.
+    """
     return any(
         former in members and members[former] is not members.get(current, ...)
         for members in map(vars, cls.__mro__)
@@ -92,7 +97,8 @@ def _uses_former_names(cls: type, renamed: Mapping[str, str]) -> bool:
 
 
 def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
-    """Bind both names of each member to the same object, in ``base`` and in all of its subclasses.
+    """Bind the former and the current name of each renamed member to the same object, in ``base`` and in
+    all of its subclasses.
 
     Forwarding one name to the other would recurse endlessly when an override calls ``super()``.
     """
@@ -101,7 +107,8 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
     def mirror(cls: type) -> None:
         for pair in renamed.items():
             definitions = [vars(owner)[name] for owner in cls.__mro__ for name in pair if name in vars(owner)]
-            # Copying an inherited pair would hide the overrides of a second base class.
+            # Do nothing if the nearest class that defines the member already has both names. Copying them
+            # into this class would hide the overrides of a second base class.
             owner = next((owner for owner in cls.__mro__ if vars(owner).keys() & pair), None)
             if owner is not None and not vars(owner).keys() >= set(pair):
                 for name in pair:
@@ -109,8 +116,9 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
 
     def share_new_names(cls: type) -> None:
         for former, current in renamed.items():
-            # Every mechanism of version 0.1 defined these two members. If only the new name is defined, the
-            # class has been partly upgraded, and the definition is an override.
+            # Every mechanism written for version 0.1 defined `lives` and `laws`. A class that defines one of
+            # them only under its new name has been partly upgraded, so treat that definition as an override
+            # and not as an unrelated attribute.
             required = former in ("lives", "laws") and current in vars(cls)
             if required and getattr(cls, former, None) is getattr(base, former, None):
                 setattr(cls, former, vars(cls)[current])

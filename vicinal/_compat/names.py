@@ -1,6 +1,6 @@
 """The current locations of names that version 0.1 offered. Module names omit the ``vicinal.`` prefix."""
 
-# Former module or package -> current one.
+# This maps the former name of each moved module or package to its current name.
 MODULES = {
     "former": "_compat.unprefixed",
     "mechanisms.apex.blurred": "mechanisms.apex.regularised",
@@ -66,7 +66,8 @@ MODULES = {
     "topologies.nearest": "interface.nearest",
 }
 
-# Current module -> former name -> current name, or ``module:name`` if it is defined elsewhere.
+# For each current module, this maps former attribute names to current ones. An attribute that is now defined
+# in another module is given as ``module:name``.
 NAMES = {
     "broker.access": {"Seat": "GraphPosition"},
     "broker.guard": {"Log": "ServerLog"},

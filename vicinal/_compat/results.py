@@ -1,4 +1,6 @@
-"""The first release's three result classes. ``isinstance`` with them tests a ``Result``'s mechanism."""
+"""Replacements for the three result classes of the first release. An ``isinstance`` check against one of
+them tests which mechanism produced a ``Result``.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,9 @@ __all__ = ["ConsensusResult", "NetworkResult", "RunResult"]
 
 
 class _Kind(type):
-    """A metaclass whose classes count the results of certain mechanisms as their instances."""
+    """A metaclass that makes ``isinstance`` true for any ``Result`` whose mechanism is listed in the
+    class's ``mechanisms``.
+    """
 
     mechanisms: tuple[str, ...]
     usual: dict[str, Any]  # defaults for the constructor's optional arguments
@@ -46,7 +50,7 @@ else:
         usual: ClassVar = {"temptation": None, "loss": None}
 
 
-# Former attribute of a result -> the check that replaces it.
+# This maps each former boolean attribute of a result to the name of the check that replaces it.
 ASKED = {
     "balanced": "taxes",
     "steady": "best-deviation",

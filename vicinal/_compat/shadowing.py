@@ -14,8 +14,8 @@ _UNDEFINED: Any = object()
 
 
 def _read_by_vicinal(*also: str) -> bool:
-    """Return whether the code that invoked the calling descriptor belongs to the ``vicinal`` package, or to
-    one of the modules named in ``also``.
+    """Return whether an attribute is being read by code in the ``vicinal`` package, or in one of the
+    modules named in ``also``. Call this directly from the attribute's descriptor.
     """
     reader = str(sys._getframe(2).f_globals.get("__name__"))
     return reader.startswith("vicinal.") or reader in also
@@ -27,7 +27,8 @@ def _bind(member: Any, instance: object, owner: type) -> Any:
 
 
 class SharedName:
-    """A name added in version 0.2, on a subclass that was written for version 0.1.
+    """A descriptor for an attribute that version 0.2 added to a base class. It is installed on subclasses
+    written for version 0.1, which may use the same name for something else.
 
     The user's code sees its own attribute of that name, if it has one. vicinal sees the member that it
     expects.
@@ -68,7 +69,9 @@ class SharedName:
         return owner.__mro__[owner.__mro__.index(self._cls) :]
 
     def _find_own(self, owner: type) -> Any:
-        """Return the user's class attribute of this name, unless it is an alias of the former member."""
+        """Return the attribute that the user's class defines under this descriptor's name. Ignore an
+        attribute that is only an alias of the member's name in version 0.1.
+        """
         for base in self._list_bases(owner):
             member = vars(base).get(self._name, _UNDEFINED)
             member = member._own if isinstance(member, SharedName) else member
@@ -92,7 +95,7 @@ class JudgedValueFirst:
         self.__doc__ = member.__doc__
 
     def __get__(self, result: Any, owner: type) -> Any:
-        # ``dataclasses.replace`` must copy the field itself, not the metric.
+        # ``dataclasses.replace`` must copy the result's field, and not a metric with the same name.
         if result is not None and self._name in result.numbers and not _read_by_vicinal("dataclasses"):
             return result.numbers[self._name]
         return _bind(self._member, result, owner)
@@ -111,7 +114,8 @@ class FormerDefault:
         self._name, self._default = name, default
 
     def __get__(self, section: object, owner: type) -> Any:
-        if section is None:  # pydantic would take a class attribute for the default of a subclass's field
+        # Hide this attribute on the class, or pydantic would use it as the default of a subclass's field.
+        if section is None:
             raise AttributeError(self._name)
         value = vars(section)[self._name]
         return self._default if value is None and not _read_by_vicinal() else value

@@ -1,4 +1,4 @@
-"""Serve the first release's module names, such as ``node.part`` for ``vicinal.node.protocol.part``.
+"""Keep the first release's module names importable, such as ``node.part`` for ``vicinal.node.protocol.part``.
 
 A top-level package calls ``stand_in`` when it is imported by its old name, from a checkout or from the stub
 in the wheel. This module is inactive until then, so a user's own ``node`` or ``runner`` takes precedence. The
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from types import CodeType
 
-# Former package -> its successor, both without the ``vicinal.`` prefix.
+# This maps each former package to the package that replaces it. Both names omit the ``vicinal.`` prefix.
 FOLDERS = {
     "node.learning": "mechanisms.learning",
     "node.mechanisms": "mechanisms",
@@ -37,7 +37,8 @@ FOLDERS = {
     "runner.sweep": "runner.commands.sweep",
 }
 
-# Package -> the former modules that moved into it, with ``=name`` if they were also renamed.
+# This maps each package to the former modules that moved into it. A module that was also renamed is written
+# as ``former=new``.
 MODULES = {
     "mechanisms.consensus": """
         runner.check.consensus=judge runner.consensus=judge topologies.consensus=scenario
@@ -157,8 +158,9 @@ FORMER = FOLDERS | {
 }
 
 
-# Former module -> the locations of names that its successor lacks. ``released`` refers to the adapters in
-# ``functions``, for replacements with a different signature.
+# For each former module, this lists where to find the names that are missing from the module that replaces
+# it. The location ``released`` means the module ``functions``, which has adapters for functions whose
+# replacements have a different signature.
 NAMES = {
     "runner.check.consensus": "released:lines",
     "runner.sweep.journal": "runner.commands.sweep.finished_cells:FinishedCells=Journal",
@@ -214,14 +216,18 @@ NAMES = {
 
 
 def stand_in(name: str) -> None:
-    """Replace a package that is being imported by its former name with a proxy for its former contents."""
+    """Install a proxy in ``sys.modules`` for a package that is being imported under its former name. The
+    proxy provides the package's former contents.
+    """
     sys.modules[name] = _Package(name)
     if _Finder not in sys.meta_path:
         sys.meta_path.insert(0, _Finder)
 
 
 def new_name(name: str) -> str:
-    """Return the successor of a former module. The longest prefix that has moved decides."""
+    """Return the name of the module that replaces a former one. If several prefixes of the dotted name
+    have moved, use the longest.
+    """
     head, tail = name, ""
     while head:
         if head in FORMER:
@@ -232,7 +238,8 @@ def new_name(name: str) -> str:
 
 
 class _Package(ModuleType):
-    """A proxy for a former package, which serves its former submodules and its successor's attributes.
+    """A proxy for a former package. It provides the former submodules, and the attributes of the package
+    that replaces it.
 
     It must be a separate object: importing a submodule sets an attribute on the package, and the successor
     may use that name for a different module.
@@ -292,7 +299,7 @@ class _Finder:
 
     @staticmethod
     def get_code(name: str) -> CodeType:
-        """Return the successor's code, for ``python -m``."""
+        """Return the code of the module that replaces the former one, for ``python -m``."""
         loader: Any = getattr(_found(new_name(name)), "loader", None)
         code: CodeType = loader.get_code(new_name(name))
         return code

@@ -39,7 +39,9 @@ class BareProtocolSection(Section):
 
 
 class BareProtocol(Mechanism):
-    """Run any protocol function. Its return values are reported without a verdict."""
+    """A mechanism that runs any protocol function. The function's return values are reported but not
+    checked.
+    """
 
     section = BareProtocolSection
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._bare_agent:run_agent"}

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class PeriodChart:
-    """Stacked bars and stepped lines, each with one value per period.
+    """The data for a chart of stacked bars and step lines. Each series has one value per time period.
 
     Attributes:
         key: its name in ``vicinal plot --what``. Several charts may share one.

@@ -1,4 +1,5 @@
-"""The base class that adapts an environment to standing networks, where no file holds all private inputs.
+"""The base class that adapts an environment to standing networks. Such a network repeats a mechanism at
+fixed intervals, and each member supplies its own private input, so no file holds all inputs.
 
 An adapter splits the environment in two. The public half comes from the network file, and each owner adds the
 private half. An environment or a mechanism names its adapter in the class attribute ``_standing_adapter``.
@@ -57,7 +58,8 @@ class PublicNetwork:
 
 
 class StandingAdapter:
-    """One environment in a standing network. Its methods raise ``Invalid`` for a user's mistakes.
+    """Base class for adapters that let an environment run in a standing network. The methods raise
+    ``Invalid`` for errors in the user's input.
 
     Class attributes:
         private_keys: the keys of ``[environment]`` that a network file must not have.
@@ -86,10 +88,12 @@ class StandingAdapter:
 
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
-        """Add to an unvalidated ``[environment]`` table what it needs to pass as that of a scenario."""
+        """Fill in the keys that a network file's ``[environment]`` table needs to pass scenario
+        validation.
+        """
 
     def check_public(self) -> None:
-        """Check everything that does not depend on a private input."""
+        """Validate the settings of the network file that do not depend on any member's private input."""
 
     @cached_property
     def rules(self) -> Rules:
@@ -97,7 +101,9 @@ class StandingAdapter:
         return self.mechanism.rules(self.spec)
 
     def describe_terms(self) -> dict[str, Any]:
-        """Return the public data, besides the rules, on which all participants of a decision must agree."""
+        """Return the environment's public settings. All members that take part in a decision must agree on
+        these settings, as well as on the mechanism's rules.
+        """
         section: dict[str, Any] = self.spec.environment.model_dump(
             mode="json", exclude_none=True, exclude=set(self.private_keys), warnings=False
         )
@@ -113,15 +119,21 @@ class StandingAdapter:
         return self.list_capacities()
 
     def name_allocation(self, member: str) -> Sequence[str]:
-        """Return the names of the entries of a member's allocation, or nothing if they have none."""
+        """Return the names of the entries in a member's allocation, or an empty sequence if they are
+        unnamed.
+        """
         return getattr(self.spec.environment, "names", None) or ()
 
     def check_fallback(self, member: str, share: Vector) -> None:
-        """Check a member's fallback share against the public data."""
+        """Validate a member's fallback share, which it may use when no decision is reached, against the
+        network's public settings.
+        """
 
     @cached_property
     def step(self) -> float:
-        """The granularity of shares; by default the fifth significant digit of the smallest capacity."""
+        """The unit to which shares are rounded. By default it is the place value of the smallest
+        capacity's fifth significant digit, such as 0.001 for a capacity of 20.
+        """
         capacities = self.list_capacities().values() if self.network.pooled else ()
         finest, given = self.resolution * max(capacities, default=0.0), self.network.step
         if given is not None:
@@ -136,11 +148,15 @@ class StandingAdapter:
     # The private half.
 
     def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
-        """Return the user's code that receives an unvalidated input, as key -> ``module:name``."""
+        """Return the user's classes and functions that would receive this unvalidated private input. The
+        result maps each key that names such code to its ``module:name``.
+        """
         return {}
 
     def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
-        """Return an unvalidated input with the keys of an update replaced."""
+        """Return a copy of the private input ``base`` with the values from ``update`` applied, without
+        validating it.
+        """
         kind = base.get(
             self.kind_key, infer_family({k: x for k, x in base.items() if k not in self.common_keys})
         )
@@ -149,11 +165,15 @@ class StandingAdapter:
         return {**base, **update}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        """Validate an owner's input, reading no file and importing only what ``list_classes`` names."""
+        """Validate and return a member's private input. This method must not read files, and may import
+        only the code that ``list_classes`` returns.
+        """
         raise NotImplementedError
 
     def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
-        """Return a member's part in one decision, given a result of ``read_input``."""
+        """Return the ``Bid`` that runs the mechanism for one member in one decision. ``private`` is the
+        member's input as validated by ``read_input``.
+        """
         predictable = drawn_secret(self.spec.seed, member)
         secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
         names = self.name_allocation(member)
@@ -162,7 +182,9 @@ class StandingAdapter:
     # Helpers for subclasses.
 
     def vary(self, changes: Mapping[str, Any]) -> Scenario:
-        """Return the scenario with the values at these dotted keys replaced, and validated."""
+        """Return a validated copy of the scenario with ``changes`` applied. ``changes`` maps dotted keys
+        to new values.
+        """
         data = copy.deepcopy(dict(self.network.data))
         for dotted, value in changes.items():
             *parents, key = dotted.split(".")
@@ -173,11 +195,15 @@ class StandingAdapter:
         return type(self.spec).model_validate({**data, "mechanism": self.spec.mechanism})
 
     def build(self, spec: Scenario) -> dict[str, PrivateInput]:
-        """Return the private inputs of a scenario in which placeholders stand for the unknown ones."""
+        """Build all members' private inputs from ``spec``, a scenario that holds placeholders for the
+        inputs that are unknown.
+        """
         return self.environment.build(spec, self.network.graph, self.network.folder)
 
     def check_forecast(self, private: Mapping[str, PrivateInput]) -> None:
-        """Apply the refusals of a mechanism whose forecast does not depend on the private inputs."""
+        """Raise ``Invalid`` if the mechanism's check before a run (``forecast``) rejects this network. Use
+        this method only if that check does not depend on the private inputs.
+        """
         found = self.mechanism.forecast(Game(self.rules, private, self.network.graph))
         if found is not None and found.refuse is not None:
             key, _, rest = found.refuse.partition(": ")
@@ -190,7 +216,9 @@ class StandingAdapter:
 def check_keys(
     values: Mapping[str, Any], required: Collection[str], optional: Collection[str] = (), within: str = ""
 ) -> None:
-    """Raise ``Invalid`` for an unknown or missing key of an input, or of its table ``within``."""
+    """Raise ``Invalid`` if a private input has an unknown key or lacks a required one. If ``values`` is a
+    table nested in the input, ``within`` names it for the error message.
+    """
     known, prefix = [*required, *optional], within and f"{within}."
     for key, value in values.items():
         if key not in known:
@@ -205,7 +233,9 @@ def check_keys(
 
 
 def read_choice(values: Mapping[str, Any], key: str, choices: Sequence[Any]) -> int:
-    """Return the position among ``choices`` of the value of an input's only key, or raise ``Invalid``."""
+    """Return the index of ``values[key]`` in ``choices``. Raise ``Invalid`` if that value is not among the
+    choices, or if ``key`` is not the only key in ``values``.
+    """
     check_keys(values, [key])
     if isinstance(values[key], bool) or values[key] not in choices:
         raise invalid(key, f"got {shown(values[key])}", f"one of {shown(choices)}")

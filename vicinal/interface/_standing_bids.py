@@ -28,7 +28,8 @@ NOT_CONVERGED = "the mechanism did not converge"
 def run_mechanism(
     config: AgentConfig, number: int, rules: Mapping[str, Any], private: Mapping[str, Any]
 ) -> Protocol:
-    """Run the protocol that the rules select among the participants, and return its result.
+    """Run the mechanism's protocol with the other members that take part in a decision, and return this
+    member's result. ``rules`` selects the protocol.
 
     Raises:
         AgentError: if the protocol raises an exception, which ends this member's part in the decision.
@@ -45,12 +46,14 @@ def run_mechanism(
         return (yield from protocol_of(inner))
     except AgentError:
         raise
-    except Exception as error:  # the user's code may raise anything, and the next input may work
+    # The user's code may raise any exception. Fail only this decision, because the next input may work.
+    except Exception as error:
         raise AgentError(f"{type(error).__name__}: {error}{locate(error)}") from error
 
 
 class RepeatedBid(Bid):
-    """A decision without fallback shares. It is good if the mechanism converged at every member.
+    """One member's part in a decision of a network that has no ``[fallback]`` table. The decision is
+    accepted if the mechanism converged at every member.
 
     Args:
         secrets: the keys of the private input that receive a fresh secret.
@@ -103,15 +106,18 @@ class RepeatedBid(Bid):
 
 
 def count_steps(shares: Iterable[float], step: float, members: int) -> tuple[int, ...]:
-    """Round shares down to whole steps, treating a share such as 4.9999999 as 5.
+    """Return how many whole rounding units (``step``) each share contains. A count just below an integer,
+    such as 4.9999999, is rounded up to it.
 
-    The allowances of all members add up to a hundredth of a step, so the total cannot gain a whole step.
+    Rounding up adds at most a hundredth of a unit over all members, so the total cannot gain a whole unit.
     """
     return tuple(max(0, math.floor(share / step + 0.01 / members)) for share in shares)
 
 
 def judge_accuracy(error: float, payments: float, allowed: float, *, converged: bool) -> Verdict:
-    """Return the verdict on shares whose summed distance from an optimum is at most ``error``."""
+    """Check that the mechanism converged and that the shares are accurate enough. ``error`` bounds the
+    shares' total distance from an optimum, and must not exceed ``allowed``.
+    """
     faults = [] if converged else [NOT_CONVERGED]
     if not error <= allowed:
         faults.append(f"the shares may be {error:.3g} from the optimum, and members x step is {allowed:.3g}")

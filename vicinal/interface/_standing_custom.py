@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 class CustomAdapter(StandingAdapter):
-    """An adapter that knows only an environment's ``agent_table``.
+    """The adapter for user-defined environments. It relies only on ``Environment.agent_table``, which
+    names the scenario table with one entry per agent.
 
     The owner's input is its entry of that table, and copies of it stand for the other entries. If there is no
     such table, the protocol receives the input as written.

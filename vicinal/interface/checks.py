@@ -20,7 +20,7 @@ CONTRACTION = "contraction"
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """The verdict on one property of one run. A failed check makes the exit code 1.
+    """The result of checking one property of a run. If a check fails, the command exits with code 1.
 
     Attributes:
         name: a common name such as ``efficiency``, or one that the mechanism chooses.

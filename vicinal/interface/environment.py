@@ -70,8 +70,8 @@ class Environment:
         return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
 
     def _count(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
-        """Add the agents, edges and numbers that ``graph`` and ``build`` will generate to the size of the
-        topology, without generating them. The counts are lower bounds.
+        """Return lower bounds on the problem's size without building the problem. ``size`` counts only the
+        topology; add the agents, edges and input values that ``graph`` and ``build`` will generate.
         """
         return size
 

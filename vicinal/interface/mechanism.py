@@ -99,9 +99,11 @@ class Mechanism:
     not_applicable: ClassVar[Mapping[str, str]] = {}
     measures: ClassVar[Mapping[str, str]] = {}
     says: ClassVar[str] = ""
-    # The import path of a ``StandingAdapter`` that replaces the environment's in standing networks.
+    # The import path of the ``StandingAdapter`` to use in standing networks. If set, it takes precedence over
+    # the environment's adapter.
     _standing_adapter: ClassVar[str | None] = None
-    # Whether the class overrides members under their names of version 0.1. ``vicinal._compat`` sets it.
+    # Whether the class overrides methods or attributes using their names from version 0.1.
+    # ``vicinal._compat`` sets this flag.
     _former_interface: ClassVar[bool] = False
 
     # Methods that read the scenario.
@@ -222,11 +224,14 @@ class Mechanism:
         return None
 
     def _charts(self, game: Game, found: Result) -> list[PeriodChart]:
-        """Return charts of the outcome over periods of time. They replace the default figure's panels."""
+        """Return charts that show the outcome per time period. They replace the panels of the default
+        figure.
+        """
         return []
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
-        """Return the checks of ``vicinal check``, recomputed from a run's files without trusting its verdict.
+        """Return the checks of ``vicinal check``, recomputed from a run's files. Do not rely on the check
+        results that the run stored.
 
         By default, judge the run again thoroughly, and compare the declared outcome with a replay.
         """
@@ -240,5 +245,7 @@ class Mechanism:
     # Methods for ``vicinal simulate``.
 
     def workloads(self) -> Mapping[str, Workload]:
-        """Return a generator of random instances for each synchrony mode; empty if there is none."""
+        """Return a source of random problem instances for each synchrony mode, or an empty mapping if the
+        mechanism has none.
+        """
         return {}

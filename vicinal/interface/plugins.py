@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runner", "vicinal.topologies")
 
 
-# The default environment and mechanism.
+# The name of both the default environment and the default mechanism.
 USUAL = "private-goods"
 
 # The package that contains vicinal's built-in mechanisms and environments.
@@ -63,7 +63,8 @@ class _Place:
 
 @functools.cache
 def _places(kind: str) -> Mapping[str, _Place]:
-    """Return the locations of all ``mechanisms``, ``environments`` or ``reproductions`` by name.
+    """Return the location of each plugin of one kind, by name. ``kind`` is "mechanisms", "environments" or
+    "reproductions".
 
     Raises:
         BadFamily: if two plugins have the same name.
