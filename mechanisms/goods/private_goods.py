@@ -70,7 +70,8 @@ class PrivateGoods(Proxies):
         return (view.own + view.demands) / self.delta
 
     def demand(self, view: ProxyView) -> Vector:
-        """Return the demand y_i that gets this agent its preferred amount at its current price p_i.
+        """Return the demand y_i for which this agent is allocated the amount that it prefers at its
+        current price p_i.
 
         The formula is y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i).
         """

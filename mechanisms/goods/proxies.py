@@ -52,8 +52,8 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """Locate every agent's demand in the messages that this agent receives. The messages are stacked into one
-    matrix, and the result is two arrays of row indices.
+    """Locate every agent's demand in the matrix that stacks the messages from this agent's neighbours.
+    Return two arrays of row indices: the rows to decode, and the rows to relay.
 
     For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
     that this agent's proxy of r must relay.
@@ -108,7 +108,7 @@ class Proxies(ABC):
         self.agents, self.xi, self.delta = n, xi, delta
         self.shape = (n + 1, utility.goods)
         self._me = routes.agents.index(routes.me)
-        # The message rows that relay other agents' demands.
+        # The indices of the rows of this agent's message that relay other agents' demands.
         self.repeated = np.delete(np.arange(1, n + 1), self._me)
 
         # Precompute where each agent's demand is found in the array that stacks the neighbours' messages.
@@ -205,8 +205,8 @@ class Proxies(ABC):
         return float(np.abs(message).max())
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return how much this agent's earlier messages differ from its newest one. Only the messages that
-        the learning dynamics still remember count.
+        """Return how much this agent's earlier messages differ from its newest one. The comparison covers
+        only the past messages that the learning dynamics still use.
         """
         return remembered(OWN)
 

@@ -148,8 +148,8 @@ def proof_eps(agents: int, halvings: int) -> float:
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step halves 1
-    - xi, until the convergence proof applies. See ``first_halving``.
+    """Return how many times eps = 1 - xi must be halved before the thesis' convergence proof applies to
+    this agent. The thesis finds the damping factor xi in this way; see ``first_halving``.
     """
     n = len(routes.agents)
     return first_halving(routes, eta, lambda halvings: proof_eps(n, halvings), proof_ratio)

@@ -103,7 +103,7 @@ class PublicGoods(Proxies):
         that demand.
         """
         unechoed = np.square(self.xi * (view.own - demand))
-        if np.ndim(self.delta):  # the price search has one delta per feature
+        if np.ndim(self.delta):  # the price search uses a separate price scale delta for each feature
             return np.asarray((self.delta / 2.0 * unechoed).sum(axis=-1))
         return np.asarray(self.delta / 2.0 * unechoed.sum(axis=-1))
 

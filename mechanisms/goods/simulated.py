@@ -155,7 +155,7 @@ def free_allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """Check a simulated asynchronous run, and describe each problem found. The allocation must be accurate,
-    and all agents must stop in the same round of the stopping rule.
+    and all agents must stop in the same round of termination detection.
     """
     first = next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
@@ -164,8 +164,8 @@ def free_allocation(
 
 
 def share_of(rules: Mapping[str, Any]) -> float:
-    """Return the factor by which the learning dynamics tighten the stopping threshold. It is 1 for Cournot
-    dynamics, and 1/2 for dynamics that remember earlier rounds.
+    """Return the factor by which the stopping threshold is multiplied under the run's learning dynamics.
+    It is 1 for Cournot dynamics, and 1/2 for dynamics that also use messages from earlier rounds.
     """
     return 1.0 if rules["learning"] == "cournot" else 0.5
 

@@ -32,8 +32,8 @@ def answering(agent: AgentId, strategy: Strategy) -> Answering:
 
 
 class _Deviation(Conduct):
-    """An adapter that makes an agent follow a deviating strategy, in best-response play or the
-    price search.
+    """An adapter that makes an agent follow a deviating strategy. It works both when agents play best
+    responses and when they search for the clearing prices.
     """
 
     def __init__(self, agent: AgentId, strategy: Strategy) -> None:

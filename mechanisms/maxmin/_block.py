@@ -1,4 +1,4 @@
-"""The maxmin protocol for a lockstep run, with vectorised discovery.
+"""Run the maxmin protocol for all agents in one process, with a vectorised discovery of the graph.
 
 Discovery by each agent takes time quadratic in the number of agents, and most of a large run.
 """
@@ -20,16 +20,22 @@ if TYPE_CHECKING:
 
 
 def fits(part: AgentConfig) -> bool:
-    """Return whether the agent needs only the number of agents and the diameter from discovery."""
+    """Return whether the function ``block`` can run this agent. The agent must have neighbours, and must
+    need to know nothing about the graph but its size and diameter.
+    """
     return bool(part.rules["truth"] == "dominant" and part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> None:
-    """Give no bound on the size of a message, so that hosts run their agents individually."""
+    """Return None to declare no bound on the message size. A process that hosts several agents then runs
+    each one's own protocol instead of the vectorised implementation.
+    """
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents, with the same rounds and results as the per-agent protocol ``maxmin``."""
+    """Run all given agents in one process. The rounds and results are the same as if each agent ran the
+    protocol ``maxmin`` on its own.
+    """
     hears = {i: parts[i].in_neighbours for i in sorted(parts)}
     agents, diameter = yield from census(Edges(hears))
     protocols = {i: _play(part, agents, diameter) for i, part in parts.items()}

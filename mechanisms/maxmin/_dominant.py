@@ -25,8 +25,9 @@ UNLIMITED = sys.float_info.max
 # the same share are treated as filling together.
 TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
-# The format in which an agent states its needs. Its dominant share is the largest fraction that it uses of
-# any link. Each entry is (link, fraction used per unit of dominant share, final dominant share or None).
+# The message format in which an agent states its needs. Each entry is (link, fraction of the link used per
+# unit of dominant share, final dominant share or None). An agent's dominant share is the largest fraction of
+# any link that the agent uses.
 _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
 
 

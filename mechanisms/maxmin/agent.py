@@ -74,7 +74,9 @@ def _play(
     present: Collection[str] = (),
     strategy: Strategy | None = None,
 ) -> Generator[Say, Heard, MaxminResult]:
-    """Run the mechanism after discovery. Only ``truth = "nash"`` needs ``present``, the ids of all agents."""
+    """Run the mechanism once the graph has been discovered. ``present`` lists the ids of all agents, and
+    is needed only if agents report on one another (``truth = "nash"``).
+    """
     played = claimed(part.private, strategy)
     needs, reports = part.private["needs"], dict[str, tuple[str, ...]]()
     if needs:

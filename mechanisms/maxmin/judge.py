@@ -95,7 +95,7 @@ def _gain(game: Game, reports: Reports) -> float:
     before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():
         if not said[i] >= game.private[i]["needs"].keys():
-            continue  # a needed link's managing agent has left, so this agent cannot gain
+            continue  # this agent cannot gain, because it needs a link whose manager has left
         for link in game.private[i].get("reach", {}).keys() & there:
             after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
             found = max(found, _difference(game, after[i], before[i]))

@@ -102,7 +102,9 @@ class Maxmin(Mechanism):
         return amounts_of({}, Bandwidth().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:
-        """Return simulation workloads on the same random instances as the trading post."""
+        """Return the test problems for ``vicinal simulate``. They are the random instances that the
+        trading-post mechanism also uses.
+        """
         from vicinal.mechanisms.trading.simulated import workload
 
         return {

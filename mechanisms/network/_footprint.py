@@ -12,8 +12,8 @@ if TYPE_CHECKING:
 
 
 def estimate(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of a network mechanism. Each agent has a route to every agent, and a copy of
-    its links.
+    """Estimate the memory use of a network mechanism. Each agent stores a route to every agent, and a
+    description of each link that it uses.
     """
     links = [own.get("rows") or own.get("links", {}) for own in size.private.values()]
     count = sum(map(len, links))

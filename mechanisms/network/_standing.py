@@ -1,5 +1,5 @@
-"""Adapt the mechanisms for shared links to standing networks, which stay up and decide repeatedly. Routes and
-groups are public, and utilities are private.
+"""Adapt the link-sharing mechanisms to standing networks, whose agents keep running and allocate
+repeatedly. The agents' routes and groups are public, and their utilities are private.
 """
 
 from __future__ import annotations
@@ -20,10 +20,14 @@ if TYPE_CHECKING:
 
 
 class LinksAdapter(StandingAdapter):
-    """An owner's input is its utility of a rate. Fallback shares are amounts of each link's capacity."""
+    """The adapter that runs a link-sharing mechanism repeatedly. Each member's private input is its
+    utility as a function of its rate. Its fallback share is the capacity of each link that it may use if
+    no decision is reached.
+    """
 
     private_keys = ("valuations",)
-    resolution = 1e-7  # the error bound is the square root of a duality gap, so it has half the digits
+    # The error bound is the square root of a duality gap, so only half of a double's digits are accurate.
+    resolution = 1e-7
 
     def check_public(self) -> None:
         self._public = self.build(self.spec)
@@ -32,7 +36,8 @@ class LinksAdapter(StandingAdapter):
             raise invalid("fallback", "given", expected)
 
     def describe_terms(self) -> dict[str, Any]:
-        # With fallback shares, participants announce their routes, so a newcomer does not change the terms.
+        # If the members have fallback shares, they announce their routes in each decision. They then need to
+        # agree beforehand only on the link capacities, which do not change when a new member joins.
         return {"links": self.list_capacities()} if self.network.pooled else super().describe_terms()
 
     def list_capacities(self) -> dict[str, float]:

@@ -1,4 +1,5 @@
-"""Divide the participants' fallback shares of links with the unicast mechanism, and bound the error.
+"""Pool the participants' fallback shares (the link capacity that each may use if no decision is reached).
+Reallocate the pool with the unicast mechanism, and bound the distance of the result from the optimum.
 
 docs/standing-mechanisms.md derives the bound.
 """
@@ -40,7 +41,7 @@ _ROUNDING = 4 * sys.float_info.epsilon
 
 
 class LinksBid(Bid):
-    """One member's part in a decision on unicast links.
+    """The protocol that one member runs in one decision on how to share links among unicast flows.
 
     Args:
         route: the capacity of each link that one unit of the member's rate takes; 0 for unused links.
@@ -55,13 +56,15 @@ class LinksBid(Bid):
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         pool, used = np.array(roll.pool), self._route > 0.0
-        # A member that wants nothing, or needs a link of which the participants own nothing, only relays.
+        # A member gets no rate if its utility is 0, or if it needs a link on which the participants' pooled
+        # capacity is 0. Such a member takes part only to forward messages.
         highest = float((pool[used] / self._route[used]).min()) if self._utility["w"] else 0.0
         route = self._route * (highest > 0.0)
         rate, quotes, converged = yield from self._allocate(config, pool, route)
         found = yield from convergecast(config.agent, (route * rate).tolist(), quotes)
         load, price = np.array(found.total), np.array(found.maxima)
-        # The mechanism leaves a safety margin on every link. Filling it gives a smaller duality gap.
+        # The mechanism leaves a little capacity unused on every link, as a safety margin. Scale the rates up
+        # until a link is full, because that reduces the duality gap.
         fill = min((pool[load > 0.0] / load[load > 0.0]).tolist(), default=1.0)
         rate, load = min(rate * fill, highest), load * fill
         response = _Response(build(self._utility), float(route @ price), highest)
@@ -102,7 +105,8 @@ class LinksBid(Bid):
         private = building.told(network, adapter.spec.environment, adapter.spec.mechanism, utilities)[me]
         stopping = adapter.rules["stopping"]
         if stopping["scale"] is None:
-            # Ask for the accuracy that the verdict needs: a small fraction of a step on every link.
+            # Tighten the tolerance so that the result passes the accuracy check in ``judge``. On every link,
+            # the error must be a small fraction of ``step``, the unit to which shares are rounded.
             largest = max(map(max, routes.values()))
             tolerance = min(stopping["tolerance"], 0.1 * adapter.step / float(pool.max()))
             stopping = {**stopping, "scale": float(pool.max()) / largest, "tolerance": tolerance}
@@ -113,7 +117,9 @@ class LinksBid(Bid):
 
 
 def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[float]) -> building.LinkNetwork:
-    """Return the participants' links, with relays wherever a link's users are not connected directly."""
+    """Build the network of the links that the participants use. If a link's users are not connected to one
+    another directly, assign other agents to forward their messages.
+    """
     links: dict[str, dict[str, Any]] = {}
     for k, capacity in enumerate(pool):
         if users := {i: route[k] for i, route in routes.items() if route[k]}:
@@ -122,7 +128,7 @@ def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[flo
                 paths = nx.single_source_shortest_path(graph, min(users))
                 relays = {j for i in users for j in paths[i]} - users.keys()
             links[f"link-{k}"] = {"capacity": capacity, "coefficients": users, "relays": sorted(relays)}
-    # The protocol needs a link for every agent, so each member without a route gets an imaginary one.
+    # The protocol requires every agent to use a link, so give each member without a route a dummy link.
     rate = min(link["capacity"] / sum(link["coefficients"].values()) for link in links.values())
     for k, (i, route) in enumerate(routes.items()):
         if not any(route):
@@ -131,7 +137,8 @@ def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[flo
 
 
 class _Response:
-    """A member's best rate at a price, and bounds on the surplus that it loses at other rates.
+    """A member's optimal rate at a given price, with bounds on how much surplus (utility minus payment)
+    the member loses at other rates.
 
     The bounds use only slopes, because differences of utilities would be lost in rounding.
     """
@@ -141,18 +148,22 @@ class _Response:
         self._best = demand(utility, price, 0.0, highest)
 
     def bound_loss(self, rate: float) -> float:
-        """Return an upper bound on the surplus lost at this rate."""
+        """Return an upper bound on the surplus that the member loses at ``rate``, compared with its
+        optimal rate.
+        """
         distance = abs(rate - self._best)
         return distance and distance * abs(self._utility.slope(rate) - self._price)
 
     def bound_rate(self, loss: float, end: float) -> float:
-        """Return a rate between the best one and ``end`` beyond which more than ``loss`` is lost."""
+        """Bound how far the rate can move from its optimum towards ``end`` before the member loses more
+        than ``loss`` of its surplus. Return the rate at that bound.
+        """
         near, far = self._best, end
         for _ in range(60 if near != far else 0):
             rate = (near + far) / 2
             halfway = (self._best + rate) / 2
-            # The surplus is concave. Its loss from the midpoint onwards is therefore at least the distance
-            # times the slope at the midpoint.
+            # The surplus is concave. Between ``halfway`` and ``rate``, it therefore falls by at least their
+            # distance times the magnitude of its slope at ``halfway``.
             if (rate - halfway) * (self._price - self._utility.slope(halfway)) > loss:
                 far = rate
             else:

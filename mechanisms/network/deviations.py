@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes
 
-# The honest run uses this tight tolerance, so that its final quotes are close to an exact equilibrium.
+# The reference run, in which no agent cheats, uses this tight tolerance so that its final messages are close
+# to an exact equilibrium.
 ACCURACY = 1e-9
 
 
@@ -49,7 +50,9 @@ class NetworkDeviations(DeviationModel):
         return {**rules["stopping"], "rule": "observed", "tolerance": tolerance}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each agent's payoff function, with the other agents' final quotes fixed."""
+        """Return each agent's payoff as a function of its strategy, if the others keep their final
+        messages.
+        """
         contracts = contracts_of(game)
         tables = gather({i: {n: tuple(q) for n, q in r["quotes"].items()} for i, r in results.items()})
         every = best_response.limits(contracts, tables)

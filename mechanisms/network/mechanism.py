@@ -35,7 +35,8 @@ class Unicast(Mechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
-    # Only announced departures are supported, because a silent agent may still be using its share.
+    # An agent may leave only by announcing it. An agent that merely stops responding may still be using its
+    # share, so that share cannot be reallocated.
     leaving = frozenset({"leave"})
     deviations = NetworkDeviations()
     says = "the agent's demand and price quotes on each of its links, sent to the other members of that link"

@@ -62,7 +62,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
             k: tuple(i for n, i in enumerate(agents) if n % 2 == r) for r, k in enumerate(("even", "odd"))
         }
         if any(len({i in groups["even"] for i in link["coefficients"]}) < 2 for link in links.values()):
-            groups = {}  # some link would have only one group, so give each agent its own group
+            groups = {}  # a link needs two multicast groups, so give each agent its own group
     small = len(agents) <= 10
     # Avoid the price rule "newton" in large multicast problems. They have one price per receiver and link, so
     # a Newton step takes seconds with 31 agents.

@@ -152,7 +152,7 @@ class DeviatingTaker(Taker):
         return self.inner.claim(tables, least)
 
     def state(self) -> tuple[Any, ...]:
-        """Return the round counter and the state of the wrapped behaviour."""
+        """Return the round counter and the state of the wrapped honest agent, for a snapshot."""
         return (self.round, self.inner.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Return the problem size. If the topology gives no size, count the consumers and suppliers that will be
-    generated at random.
+    """Return the problem size for the memory estimate. If the scenario neither lists its players nor fixes
+    the number of agents, count the consumers and suppliers that will be generated at random.
     """
     market = spec.environment
     if size.agents or market.players:

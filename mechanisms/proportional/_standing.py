@@ -1,4 +1,4 @@
-"""Adapt two-sided markets to standing networks, which stay up and decide repeatedly."""
+"""Adapt two-sided markets to standing networks, whose agents keep running and clear the market repeatedly."""
 
 from __future__ import annotations
 
@@ -33,7 +33,9 @@ _CURVES = ("valuation", "cost")
 
 
 class MarketAdapter(StandingAdapter):
-    """A player's input is its valuation or its cost, so it may change sides between decisions."""
+    """The adapter that runs a two-sided market repeatedly. A player's private input is either a valuation
+    or a cost function, so a player can switch between buying and selling from one decision to the next.
+    """
 
     private_keys = ("valuations", "costs", "consumers", "suppliers")
 
@@ -61,7 +63,8 @@ class MarketAdapter(StandingAdapter):
             return {"role": RESOURCE}
         own = _given(self.vary({"environment.players": {member: dict(values)}}).environment, [member])[member]
         check_defaults({member: own}, self.spec.defaults)
-        # The real supply is known only after the roll call, which checks a valuation again.
+        # Validate a valuation only up to the amount 1 for now, because the total supply is not yet known.
+        # ``_MarketBid.play`` validates it again once the participants have been counted.
         checked_curve(member, own, 1.0, "input")
         covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
         if covered and (why := bends(build(own["cost"]), own.get("capacity", 1.0))):
@@ -79,7 +82,9 @@ class MarketAdapter(StandingAdapter):
 
 
 class NetworkMarketAdapter(MarketAdapter):
-    """A consumer's source and sink and a supplier's edge are public, because they determine the graph."""
+    """The adapter that runs a market on a network repeatedly. Each consumer's source and sink, and each
+    supplier's edge, are public because they determine the communication graph.
+    """
 
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
@@ -98,7 +103,9 @@ class NetworkMarketAdapter(MarketAdapter):
 
 
 class _MarketBid(RepeatedBid):
-    """A decision whose roll call checks the conditions that depend on several owners' inputs."""
+    """One player's protocol for one market decision. Before bidding, it checks the conditions that depend
+    on several players' inputs, such as whether there are enough suppliers.
+    """
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
@@ -120,6 +127,8 @@ class _MarketBid(RepeatedBid):
 
 
 def _list_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return the well-formed entries of an unvalidated ``players`` table. Validation reports the others."""
+    """Return the well-formed entries of an unvalidated ``players`` table. Malformed entries are skipped
+    here, and reported later when the scenario is validated.
+    """
     players = section.get("players")
     return {i: x for i, x in players.items() if isinstance(x, dict)} if isinstance(players, dict) else {}

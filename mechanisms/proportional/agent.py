@@ -118,7 +118,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         following = bidder.next(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
         if heard.decision is not None:
-            break  # the run stops before this bid gets a reply, so the previous bid stands
+            break  # the run ends before this bid is answered, so the previous bid is the final one
         bid, posted, rounds = following, answer.price, rounds + 1
     return MarketResult(
         role=own["role"],

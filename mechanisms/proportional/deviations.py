@@ -1,4 +1,4 @@
-"""Payoffs of deviating bids while the other players' bids stay fixed."""
+"""Compute a player's payoff if it changes its bid while the other players' bids stay fixed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class MarketDeviations(DeviationModel):
     }
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each player's payoff function against the others' final bids."""
+        """Return each player's payoff as a function of its strategy, if the others keep their final bids."""
         market = Players.of(game).market
 
         def held(agent: str) -> Payoff:

@@ -24,7 +24,8 @@ NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
 # The number of sample points at which a custom valuation or cost function is validated. They span the amounts
 # that the player can trade.
 PLACES = 65
-# The relative rounding error allowed when validating a curve's slopes, so that linear curves pass.
+# The relative rounding error allowed when comparing a curve's slopes. Without it, rounding could make a
+# linear curve fail the test for concavity or convexity.
 ROUNDING = 1e-9
 
 

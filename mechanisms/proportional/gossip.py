@@ -69,17 +69,17 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
         posted = about = clearing.answer.price
         bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
-            # The required accuracy of the gossiped sum of bids is relative to the price. Under best-response
-            # dynamics no price is posted, so estimate it from the largest bid.
+            # Gossip needs an estimate of the price to decide how accurately to sum the bids. Best-response
+            # dynamics post no price, so estimate the price from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             about = market.price(largest)
         total, restless = yield from adding.up(bid, float(not quiet), about, measured)
         clearing.update(total)
         price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
         residual = bidder.residual(bid, total, posted)
-        # Normally a player converges only if it trades nearly what it wants. Skip that test when
-        # ``PriceSearch`` sets the price: the search converges only at a small excess demand, which implies
-        # the same.
+        # Normally a player counts as converged only if it trades nearly the amount that it wants. Skip that
+        # test when ``PriceSearch`` sets the price. The search converges only when excess demand is small, and
+        # then every player already trades nearly what it wants.
         bounded = bidder.safeguarded and clearing.search is not None
         quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
         tax = side.tax(amount, price)

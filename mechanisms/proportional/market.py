@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
 
 # Limits that prevent overflow. LARGEST bounds an honest bid or marginal value. _MOST bounds the sum of bids
-# per unit of capacity: the price is that ratio to a power of up to 10, and _MOST**10 still fits into a
-# double.
+# divided by the total capacity. The price is this ratio raised to an exponent of at most 10, so _MOST is
+# small enough for _MOST**10 to fit into a double.
 LARGEST, _MOST = 2.0**80, 2.0**96
 
 

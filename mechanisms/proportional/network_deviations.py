@@ -22,7 +22,7 @@ class NetworkMarketDeviations(DeviationModel):
     strategies: Mapping[str, type[Any]] = {name: STRATEGIES[name] for name in ("scale", "shift")}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each player's payoff function against the others' final bids."""
+        """Return each player's payoff as a function of its strategy, if the others keep their final bids."""
         from vicinal.mechanisms.proportional.planner import sides_of
 
         sides = sides_of(game)

@@ -141,7 +141,7 @@ class TwoSidedNetwork(Environment):
         }
 
     def legend(self, game: Game) -> Legend:
-        """Return a legend of the edges, their consumers and each agent's role."""
+        """Return a legend for display that lists each edge with its consumers, and each agent's role."""
         from vicinal.interface.legend import Legend, Link
 
         roles: dict[str, str] = {}

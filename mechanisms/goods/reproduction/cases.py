@@ -25,8 +25,8 @@ OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 # Each seed determines a random graph and the utilities' coefficients (theta is sampled first, then sigma).
 # The reference round counts in ``published`` use the same seeds.
 SEEDS = range(5)
-# The thesis does not publish its random graph. The graph with this seed gives the same four parameter values
-# that Table 1 of the thesis prints for it.
+# The thesis does not publish its random graph. This seed generates a graph that reproduces all four values
+# that Table 1 of the thesis lists for the unpublished graph.
 WITNESS = 8
 
 # A run ends when the messages are within this Euclidean distance of the Nash equilibrium. The thesis compares

@@ -133,7 +133,7 @@ def draw(figure: Figure, curves: Sequence[Curve], path: Path) -> None:
                       linewidth=_WIDTH[curve.case.graph], solid_capstyle="round")  # fmt: skip
         tolerance = curves[0].case.tolerance if figure.series == "message" else None
         _frame(axes, figure, curves, end, tolerance)
-        sheet.canvas.draw()  # fixes the layout, which label placement needs
+        sheet.canvas.draw()  # compute the final layout, because the labels' positions depend on it
         fastest = min(curves, key=lambda curve: curve.played)
         for curve in curves:
             # Label the fastest curve on its left, where there is more room.

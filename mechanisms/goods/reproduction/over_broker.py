@@ -34,7 +34,7 @@ _SAID = "said"
 
 
 def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Run the agent's usual protocol, and add each message that it sends during play to its recorded values.
+    """Run the agent's usual protocol, and also record each message that it sends while playing the game.
 
     Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
     agents.
@@ -65,7 +65,7 @@ def play_over_broker(
     watch: Callable[[str, dict[str, Any]], None] = lambda agent, info: None,
     warn: Callable[[str], None] = lambda text: None,
 ) -> Curve:
-    """Repeat a lockstep run over a broker for the same number of rounds.
+    """Repeat an in-process (lockstep) run over an MQTT broker, for the same number of rounds.
 
     Args:
         lockstep: the run to repeat.

@@ -53,7 +53,7 @@ MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("public-goods", "er", "k10"): 298,
 }
 
-# Tuning the price scale must cut a run to at most this fraction of its rounds. The baseline uses the price
+# With a tuned price scale, a run may take at most this fraction of the rounds that it takes with the price
 # scale from the thesis' convergence proof.
 TUNED_SHARE = 1.0 / 7.0
 

@@ -34,7 +34,7 @@ class Chapter4:
     bars = True  # this reproduction shows a progress bar per curve
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Run all cases, and save their curves and agreed parameters."""
+        """Run all cases. Save their convergence curves and the parameters that the agents agreed on."""
         from rich.console import Console
 
         errors = Console(stderr=True, emoji=False)
@@ -47,8 +47,8 @@ class Chapter4:
             _over_broker(wish.out, wish.told)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Compare the saved curves with the thesis' claims. Return the verdicts and the paths of
-        the figures.
+        """Compare the saved convergence curves with the thesis' claims. Return the result of each
+        comparison and the paths of the figures.
         """
         return report(where, warn)
 

@@ -39,8 +39,8 @@ TAIL = 0.5
 
 @dataclass(frozen=True, slots=True)
 class AgreedParameters:
-    """The damping factor xi and the price scale delta that the agents agreed on for one graph. They follow
-    the procedure in the thesis' convergence proof.
+    """The damping factor xi and the price scale delta that the agents agreed on for one graph. The agents
+    compute both values as the thesis' convergence proof prescribes.
     """
 
     mechanism: Mechanism
@@ -54,7 +54,7 @@ Curves = Mapping[GoodsCase, "Curve"]
 
 
 def judge(curves: Iterable[Curve], agreed: Sequence[AgreedParameters]) -> list[Line]:
-    """Return the verdicts on all claims, in the order of the thesis.
+    """Check each of the thesis' claims against the runs, and return the results in the thesis' order.
 
     Args:
         curves: the curves of lockstep runs.
@@ -264,8 +264,8 @@ def relative(curves: Curves, mechanism: Mechanism) -> Line:
 
 
 def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamics) -> Line:
-    """Compare the median number of rounds to convergence with the reference value. The verdict is "open" if
-    some seeds were not run.
+    """Compare the median number of rounds to convergence with the reference value. The claim is reported
+    as "open" (undecided) if some seeds were not run.
     """
     expected = published.MEDIANS[mechanism, graph, dynamics]
     claim = f"{GOODS[mechanism]}, {GRAPH[graph]}, {DYNAMIC[dynamics]}"

@@ -99,8 +99,9 @@ def sums_on_trees(
         name: sums[name] for name, branch in branches.items() if not branch.parent and not branch.children
     }
     accepts = _accepts(branches, width)
-    # A simulator must not skip these rounds: those in which this agent may send, the second (the caller may
-    # attach measurements to the first), and the one after the last.
+    # List the rounds that a simulator must not skip as idle. They are the rounds in which this agent may
+    # send, the round after the summation ends, and round 2. Round 2 is included because the caller may attach
+    # measurements to round 1.
     events = sorted(
         {2, 2 * height + 1, *(height + 1 + s * b.hops for b in branches.values() for s in (-1, 1))}
     )

@@ -25,8 +25,9 @@ if TYPE_CHECKING:
 # The status code for a missing agent: one that uses a link, or forwards its messages, is not in the network.
 # Agents adopt the largest code reported, so this overrides code 1 ("a message has not arrived yet").
 ABSENT = 2.0
-# By default, agents send sums instead of all quotes if some link has more members than this. Flooding takes
-# no more rounds, but its work grows with the square of the number of members.
+# By default, if some link has more members than this, agents sum their demands and prices along a tree
+# instead of flooding them. Flooding is at least as fast in rounds, but its work grows with the square of the
+# number of members.
 _MOST_FLOODED = 32
 
 
@@ -215,8 +216,8 @@ def _whole(flooded: FloodResult) -> Tables:
 
 
 def _tables(own: LocalProblem) -> tuple[str, ...]:
-    """Return the names of the links and groups for which totals are not enough. For these, the agent needs
-    every member's demand and prices, so they are always flooded.
+    """Return the names of the links and groups for which the agent needs each member's demand and prices,
+    not just their totals. Messages about these links and groups are always flooded.
     """
     contract = own.contract
     if isinstance(contract, MulticastContract):

@@ -55,8 +55,8 @@ def wired(
         pass
     else:
         return own, wires
-    # Treat absent neighbours as having left only if the run waits for unresponsive agents (on_down = "wait").
-    # Otherwise, an absent neighbour may merely be silent.
+    # If the run waits for unresponsive agents (on_down = "wait"), a neighbour can be absent only because it
+    # has left. With other settings it may merely be unresponsive, so do not report it as having left.
     known = part.absent if part.on_down == "wait" else ()
     told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}

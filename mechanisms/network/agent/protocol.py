@@ -53,8 +53,8 @@ STALLED, FALLEN = 600, 0.999
 # for millions of updates.
 _FALLEN_IN_FALLBACK = 0.9
 # After this many price updates without progress, agents fall back to a provably convergent price rule. The
-# number is large because useful updates can leave the duality gap flat hundreds of times in a row, if an
-# optimal allocation is at a bound.
+# number is large because, if an agent's optimal allocation is at a bound, the duality gap can stay constant
+# for hundreds of updates even though the prices are improving.
 _CORNER_PATIENCE = 1000
 # The stopping rule "observed" ends a run when demand has matched capacity for QUIET_MOVES consecutive price
 # updates. A match is a difference below QUIET times the tolerance. One match is not enough, because the
@@ -151,7 +151,7 @@ def network(
     scales: tuple[float, ...] = ()
     if resume is None:
         own = own_of(part)
-        use(-1, 0.0)  # release the share from the previous epoch, if any
+        use(-1, 0.0)  # release any capacity allocated before this computation (epoch) began
         routes = yield from survey(part.agent)
         own, wires = yield from wired(part, own, routes, rules["exchange"])
         if corners:
@@ -185,9 +185,9 @@ def network(
     agents, diameter, limit = len(routes.agents), routes.diameter, stopping.get("max_rounds")
     depth, measures = wires.depth, wires.pack()
     moves = rules["dynamics"]["moves"] or moves_for(depth, diameter)
-    # The gap includes the value of each link's unused capacity. Its rounding error is proportional to the
-    # link's total load, and so to the number of users. The constant BARE covers this error only on links with
-    # few users.
+    # Allow more rounding error in the duality gap if a link has many users. The gap includes the value of
+    # each link's unused capacity, whose rounding error is proportional to the link's load and so to its
+    # number of users. The usual allowance, BARE, is enough only for links with few users.
     users = max((len(channel.members) for channel in own.channels.values()), default=1)
     rounding_factor = max(1.0, users / BARE)
 
@@ -244,7 +244,8 @@ def network(
                 # capacity. The gap is then a poor guide: rounding in the largest utility can hide another
                 # agent's real error.
                 rounded = gap <= BARE * agents * -numbers[4]
-                # Waiting cannot help if the mismatch is rounding noise too and the gap has stopped falling.
+                # More price updates cannot help if demand matches capacity up to rounding error and the
+                # duality gap has stopped falling.
                 stationary = residual <= NOISE and min(quiet, since) >= QUIET_MOVES
                 exhausted = rounded and (quiet >= SETTLED or stationary)
             else:
@@ -261,13 +262,14 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            # Accuracy is checked with a delay, so return an earlier iteration's outcome if there is one.
+            # An outcome's accuracy is known only in a later iteration. Return an earlier, already checked
+            # outcome if there is one.
             final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
             said = settlement(me, final)
-            # The final allocation may exceed the amount in use. Apply it only after this exchange, which
-            # shows that the other users of the links have reduced their usage.
+            # The agent's final allocation may exceed what it currently uses. Raise the usage only after this
+            # last exchange of messages, which confirms that the other users of its links have lowered theirs.
             tables = yield from exchange(part, own, me, wires, said, "settlement", own.quoted)
             use(2 * step + 1, x)
             price, stalled = final.claim.price, None

@@ -48,8 +48,9 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # An agent can drop out of a constraint when the member of its group that used it leaves. If the agent
-        # is listed as a relay for that constraint, it must still forward the others' messages.
+        # A constraint also involves the agents that share a public good with one of its users. If that user
+        # leaves, such an agent drops out of the constraint. It must still forward the others' messages if it
+        # is listed as a relay for the constraint.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {

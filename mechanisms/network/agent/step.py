@@ -1,4 +1,4 @@
-"""The state, telemetry and snapshot format of a completed step of a network mechanism."""
+"""The outcome of one iteration of a network mechanism, and its formats for telemetry and snapshots."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def measured(
 
 
 def packed_step(played: CompletedStep | None) -> tuple[Any, ...] | None:
-    """Return the step as plain values for a snapshot."""
+    """Return an iteration's outcome as plain values for a snapshot."""
     if played is None:
         return None
     claim, share = played.claim, played.share

@@ -101,7 +101,8 @@ def flood(
     held: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
     for name, quote in quotes.items():
         held[name][me] = quote
-    # The entries that were new in the last round, and those that each neighbour sent in that round.
+    # ``fresh`` holds the demands and prices that this agent first learned in the previous round. ``received``
+    # holds those that each neighbour sent in that round, which need not be sent back.
     fresh = {name: [(me, quote)] for name, quote in quotes.items()}
     received: dict[tuple[str, AgentId], dict[AgentId, Quote]] = {}
     accepts = _accepts(channels, widths)
@@ -143,7 +144,7 @@ def flood(
 
 
 def nothing(body: object, src: AgentId) -> bool:
-    """Accept only an empty broadcast, for rounds that use direct messages alone."""
+    """Return whether a broadcast body is empty, as it must be in rounds that use only direct messages."""
     return body is None
 
 

@@ -36,8 +36,9 @@ class ScaledContract:
     _relative: Collection[str] = ()
 
     def propose_scales(self) -> tuple[float, float]:
-        """Propose two numbers that adapt the tax penalties to the problem's units. The first is an upper
-        estimate of a link's worth in money. The second measures how nearly linear the agent's utility is.
+        """Return this agent's proposal for two scales that adapt the tax penalties to the problem's units.
+        The first is an upper estimate of a link's price times its capacity. The second is inversely
+        proportional to the curvature of the agent's utility.
 
         These are M and 1/B in the class docstring. The agents adopt the largest proposal for each.
         """

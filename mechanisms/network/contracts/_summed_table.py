@@ -1,4 +1,6 @@
-"""Tables of quotes that keep their totals, for evaluating many deviations from one profile."""
+"""Tables of the agents' quotes (demands and prices) with cached totals. The cache speeds up the evaluation
+of many unilateral deviations from the same set of messages.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +15,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import Quote, Table
     from vicinal.node.protocol.part import AgentId
 
-    # A function that returns what an agent's quote adds to each of a link's totals.
+    # A function that maps an agent's message about a link to its contributions to the link's totals, such as
+    # the total load and the total price.
     Terms = Callable[[AgentId, Quote], tuple[float, ...]]
 
 
 class SummedTable(Mapping[str, "Quote"]):
-    """A link's quotes with their exact totals. Reading the totals or replacing a quote takes constant time.
+    """The quotes (demands and prices) of a link's users, with their exact totals. Reading the totals or
+    replacing one agent's quote takes constant time.
 
     Attributes:
         parts: for each term, a few numbers whose exact sum is the total over all members.
@@ -29,7 +33,9 @@ class SummedTable(Mapping[str, "Quote"]):
 
     @classmethod
     def of(cls, terms: Terms, table: Table) -> Table:
-        """Return the table with its totals, or unchanged if a total is not finite."""
+        """Wrap ``table`` in a ``SummedTable`` that caches its totals. Return ``table`` itself if a total
+        is not finite.
+        """
         parts = []
         for column in zip(*starmap(terms, table.items()), strict=True):
             negated: list[float] = []
@@ -41,7 +47,7 @@ class SummedTable(Mapping[str, "Quote"]):
         return cls(terms, table, {}, parts)
 
     def replaced(self, agent: AgentId, quote: Quote) -> SummedTable:
-        """Return a copy in which ``agent`` sends ``quote``."""
+        """Return a copy of this table with the demand and prices of ``agent`` replaced by ``quote``."""
         before, after = self._terms(agent, self[agent]), self._terms(agent, quote)
         parts = [(*part, -old, new) for part, old, new in zip(self.parts, before, after, strict=True)]
         return SummedTable(self._terms, self._table, {**self._changes, agent: quote}, parts)
@@ -57,5 +63,5 @@ class SummedTable(Mapping[str, "Quote"]):
 
 
 def with_quote(table: Table, agent: AgentId, quote: Quote) -> Table:
-    """Return a copy of a table in which ``agent`` sends ``quote``."""
+    """Return a copy of ``table`` with the demand and prices of ``agent`` replaced by ``quote``."""
     return table.replaced(agent, quote) if isinstance(table, SummedTable) else {**table, agent: quote}

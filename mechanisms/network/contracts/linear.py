@@ -37,8 +37,9 @@ if TYPE_CHECKING:
 
 # Indices into an agent's messages. A message about a constraint holds a demand (Y) and a price (P). Agents
 # that share a public good must get equal amounts, so they also send their group four prices. For two
-# consecutive members, UP is the price of the constraint "first amount <= second amount", and DOWN that of
-# ">=". NEXT pairs the agent with its successor, and LAST with its predecessor.
+# consecutive members of a group, UP_* is the price of the constraint "first amount <= second amount", and
+# DOWN_* is the price of the reverse constraint. *_NEXT refers to the agent and its successor, and *_LAST to
+# the agent and its predecessor.
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
@@ -153,8 +154,8 @@ class LinearContract(ScaledContract):
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
     def read(self, tables: Tables) -> SeenRows:
-        """Condense the received demands and prices into totals for each constraint. Messages about the
-        agent's public good stay as they are. The other methods accept either form.
+        """Sum the received demands and prices for each constraint, but leave the messages about the
+        agent's public good unchanged. The other methods accept both the sums and the individual messages.
         """
         return {
             name: self.sums(name, tables) if name in self.rows else table for name, table in tables.items()
@@ -243,7 +244,7 @@ class LinearContract(ScaledContract):
             return 0.0
         x, left, paid = self.allocation(tables, factor), list[float](), list[float]()
         if self.corners:
-            x = max(x, self.equal_share)  # avoid dividing by the zero payment of an agent with share 0
+            x = max(x, self.equal_share)  # avoid dividing by a payment of 0 if the allocation is 0
         for name, row in self.rows.items():
             if row.charges(self.me):
                 sums = self.sums(name, tables)

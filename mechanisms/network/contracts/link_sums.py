@@ -64,7 +64,7 @@ class LinkSums:
     price: float
 
 
-# The input of the unicast tax rule: for each link, either all users' quotes or the sums over those quotes.
+# The input of the unicast tax rule: for each link, either every user's demand and price or their sums.
 Seen = Mapping[str, "Table | LinkSums"]
 
 

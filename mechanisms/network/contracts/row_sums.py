@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 # Indices of the quantities that are summed over a constraint's agents.
 # LOAD, RAW: coefficient times demand. LOAD uses each group's mean demand, and RAW the individual demands.
-# PRICE, PAID, WORTH: the inputs of the refund. They are the price, the demand times its coefficient in
-# ``RowConstraint.paying``, and the product of those two.
+# PRICE, PAID, WORTH: the inputs of the tax refund. PRICE is the proposed price, PAID is the demand times its
+# coefficient in ``RowConstraint.paying``, and WORTH is the product of the two.
 # SHARED, ALONE: the sensitivities of demand to price that set the step size; see ``RowPrice.update``.
 LOAD, RAW, PRICE, PAID, WORTH, SHARED, ALONE = range(7)
 TERMS = 7

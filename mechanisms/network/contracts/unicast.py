@@ -88,7 +88,9 @@ class UnicastContract(LinkContract):
         self.eta, self.zeta = eta, zeta
 
     def read(self, tables: Tables) -> dict[str, LinkSums]:
-        """Replace the individual quotes on each link by their sums. The other methods accept either form."""
+        """Sum the received demands and prices for each link. The other methods accept both the sums and
+        the individual messages.
+        """
         return {name: link_sums.of_table(link, self.me, tables[name]) for name, link in self.links.items()}
 
     def limits(self, tables: Seen) -> dict[str, float]:

@@ -49,7 +49,8 @@ def demand(valuation: Valuation, price: float, low: float, high: float) -> float
 
 
 def held(valuation: Valuation, price: float, near: float, spread: float, low: float, high: float) -> float:
-    """Return the agent's demand at a price after one proximal step, which penalises distance from ``near``.
+    """Return the agent's demand at ``price`` if it also pays a quadratic penalty for moving away from the
+    demand ``near``. This is one step of a proximal method.
 
     This is the x in [low, high] that maximises v(x) - price * x - (x - near)^2 / (2 spread).
     """

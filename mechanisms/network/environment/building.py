@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 
-# With the published defaults, each agent has a small minimum demand. Together, these minimums take at most
-# this fraction of any link's capacity.
+# With the mechanism's published default settings, each agent must demand at least a small amount. All these
+# minimum demands together use at most this fraction of any link's capacity.
 FLOOR = 1e-3
 
 
@@ -184,14 +184,14 @@ def _without_idle(
         corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        # Keep all multicast links. What matters there is how many groups use a link, not how many agents, and
-        # ``LinkConstraint`` checks that later.
+        # Drop no links in multicast. A multicast link needs enough groups rather than enough users, and
+        # ``LinkConstraint`` checks the number of groups later.
         return links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
     for name, link in links.items():
-        # Only single-user links may be dropped, and not if the user shares a public good or has a negative
-        # coefficient. Those cases are validated later, when the agent's tax rule is built.
+        # Only a link with a single user may be dropped. Keep even such a link if its user shares a public
+        # good or has a negative coefficient; it is validated later, when the agent's tax rule is built.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
     binding: dict[str, dict[str, Any]] = {}

@@ -109,7 +109,8 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
 
 
 def demanded(section: Backbone, graph: nx.Graph) -> tuple[dict[str, Flow], dict[str, float]]:
-    """Return the file's largest traffic demands as flows, and their volumes relative to their mean.
+    """Create a flow for each of the largest traffic demands in the backbone file. Return the flows, and
+    each flow's traffic volume divided by the mean volume of these flows.
 
     Raises:
         Invalid: if the file has fewer demands than requested.

@@ -41,8 +41,8 @@ PRICES = {
     "linear": "one per row and one per pair of neighbours in a group",
 }
 # The default weight (eta) of the tax term for unused capacity, when weights are not adapted to the problem's
-# units. Depending on the unit of money, it can be so large that no equilibrium exists.
-# ``judging.largest_weights`` detects that.
+# units. For some units of money, this weight is so large that no equilibrium exists. The module
+# ``judging.largest_weights`` detects that case.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
 # Defaults for the tax as published, which is not adapted to the problem's units. xi and zeta are weights of
 # tax penalties, and start is the initial price.
@@ -91,7 +91,7 @@ def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
     if network.labels:
         given = graph.graph.get("labels", {})
         graph.graph["labels"] = {**network.labels, **given}
-        # Flows can share a route, so the outcome shows the user's name for each flow as well.
+        # Label each flow in the results with its name as well as its route, because flows can share a route.
         graph.graph["outcome_labels"] = {
             i: f"{given.get(i, i)}: {route}" for i, route in network.labels.items()
         }

@@ -46,7 +46,8 @@ def check_accounts(
             worst = max(worst, error)
             if error > TOLERANCE:
                 flaws.append(f"agent {i} reports {field} {got}, but the quotes give {due}")
-        # All agents must agree on whether the accuracy was proved, so flag any that is not in the majority.
+        # All agents must agree on whether the result was proved accurate. Flag each agent whose answer is not
+        # that of a majority.
         if 2 * proofs[result["proved"]] <= len(results):
             flaws.append(f"agent {i} reports proved {result['proved']}, unlike the others")
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):

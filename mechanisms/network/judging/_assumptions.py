@@ -1,4 +1,6 @@
-"""Find the published assumptions that fail at the optimum, and the guarantees that depend on them."""
+"""Find which assumptions of the published mechanisms are violated at a problem's optimum, and which
+guarantees therefore do not apply.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +17,10 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
-# An allocation below this fraction of the largest allocation counts as 0, because the central solver is no
-# more accurate than this when the optimum has a tie.
+# An allocation below this fraction of the largest allocation counts as 0. The central solver reaches only
+# this relative accuracy if the optimum is degenerate (has a tie).
 ZERO = 1e-6
-# An agent that leaves less than this fraction of a link to others counts as its only user.
+# An agent counts as a link's only user if it leaves less than this fraction of the capacity to the others.
 REMAINDER = 1e-3
 
 

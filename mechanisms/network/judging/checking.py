@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# The optimum from cvxpy confirms that of our own solver if their relative difference is at most this.
+# The largest relative difference at which the optima found by cvxpy and by vicinal's solver count as equal.
 AGREEMENT = 1e-6
 # The search for profitable deviations covers at most SEARCHED agents (about 1 ms each), and tries TRIES
 # random messages for each of them.
@@ -158,8 +158,9 @@ def _efficiency(
     missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
     missing = optimum.welfare - welfare
-    # Allow a tiny extra welfare loss below, because agents shrink every allocation by a relative 1e-12 to
-    # guard against rounding. With concave utilities, that costs at most the same fraction of the welfare.
+    # The welfare loss may exceed the duality gap slightly, because agents shrink every allocation by a
+    # relative 1e-12 to guard against rounding. With concave utilities, this shrinking costs at most the same
+    # fraction of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
@@ -179,7 +180,7 @@ def _efficiency(
 def _deviation(
     contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share], tables: Tables, exempt: list[str]
 ) -> Check:
-    """Check that no agent gains by deviating while the others keep their final quotes.
+    """Check that no agent gains by deviating while the others keep their final messages.
 
     At the exact equilibrium, gains are rounding errors below ``NEGLIGIBLE`` times the stake. A run stops near
     the equilibrium, which leaves a gain proportional to the squared distance. That allowance is computed per
@@ -299,9 +300,9 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # Accept an imbalance that is small relative to the payments before refunds, even if net taxes are near 0.
-    # The last recorded refunds scale demands by an outdated factor, which causes an error proportional to
-    # those payments.
+    # In the last recorded iteration, refunds are computed with the previous iteration's demand scaling
+    # factor. The resulting imbalance is proportional to the payments before refunds. So accept an imbalance
+    # that is small relative to those payments, even if it is large relative to the net taxes.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     # The data of a plot: the round numbers, the values with shape (rounds, curves), and the curves' names.
     Lines = tuple[Any, Any, tuple[str, ...]] | None
 
-# Plot link loads for at most this many steps. They are costly to compute, and a plot cannot resolve more.
+# Plot link loads for at most this many iterations. Loads are costly to compute, and a plot cannot show more
+# points.
 MOST_STEPS = 400
 _UNKNOWN = 1e100  # Duality gaps above this are placeholders for "not known yet".
 
@@ -48,7 +49,7 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return each link's mean quoted price per round.
+    """Return, for each round, the mean of the prices that each link's users proposed.
 
     In multicast, prices are summed within each group and averaged over groups (thesis sections 1.3, 2.3).
     """
@@ -100,7 +101,7 @@ def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
 
 
 def gap(record: Record, welfare: float) -> Lines:
-    """Return the agents' proved bound on the welfare loss per round, relative to the optimal welfare."""
+    """Return each round's duality gap, which bounds the welfare loss, divided by the optimal welfare."""
     rounds, parts, _ = record.series("gap_part")
     if not rounds.size:
         return None

@@ -25,8 +25,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
-# The default stopping tolerance. Before a run, only tolerances stricter than this are rejected as too tight
-# to prove, because the user must have chosen them.
+# The default stopping tolerance. A scenario is rejected if rounding error would keep the agents from proving
+# that they meet its tolerance. That check applies only to tolerances stricter than this default, which the
+# user must have set explicitly.
 USUAL = 1e-6
 
 

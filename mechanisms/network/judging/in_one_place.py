@@ -22,7 +22,7 @@ Profile = dict[str, "Table"]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The messages and the outcome of one step of the mechanism.
+    """All agents' messages, allocations and taxes in one iteration of the mechanism.
 
     Attributes:
         tables: each channel's entries, sorted by member.
@@ -72,7 +72,8 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
             more = gather({i: takers[i].announce(guess) for i in agents})
             for i in agents:
                 takers[i].update(takers[i].read(more))
-        # Use the previous step's duality gap, because distributed agents learn each gap one step late.
+        # Choose the price rule from the previous iteration's duality gap. This matches the distributed
+        # protocol, in which agents learn each gap one iteration late.
         if fallback is not None and fallback.learn(known, moves):
             for i in agents:
                 takers[i].follow(rule.calm if fallback.calm else rule)

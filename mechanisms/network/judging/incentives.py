@@ -55,8 +55,8 @@ NEGLIGIBLE = 1e-9
 SMALL = 1e-4
 # An agent that deviates loses utility, but the tax terms for unused capacity may repay part of the loss. We
 # assume that they repay at most this fraction (theta in the module docstring). The repaid fraction grows with
-# the square of the terms' weight. So 0.9 covers weights up to sqrt(0.9), or 0.948, times the largest valid
-# weight.
+# the square of the terms' weight, and reaches 1 at the largest weight for which an equilibrium exists. The
+# assumption therefore holds up to sqrt(0.9) = 0.948 times that weight.
 REGAINED = 0.9
 
 

@@ -113,8 +113,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
     """Return how many communication rounds the price iteration took, computed from the run's result."""
-    # Count the extra price updates too. There are ``moves - 1`` between two iterations, and each takes
-    # ``depth`` communication rounds.
+    # Between two iterations, agents make ``moves - 1`` extra price updates, each of which takes ``depth``
+    # communication rounds. Count those rounds too.
     more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
     return int(found["steps"] * (found["depth"] + diameter) + more)
 
@@ -164,8 +164,8 @@ def _hold(
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
     price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)
-    # The search for profitable deviations needs all final quotes, so skip it if any agent's result is
-    # missing.
+    # The search for profitable deviations needs every agent's final messages, so skip it if any agent's
+    # result is missing.
     searched = [i for i in part.reported if i not in exempt][:SEARCHES] if not part.unheard else []
     stand, lonely, imbalance = dict[str, AgentIncentives](), list[str](), 0.0
     if not part.unheard:

@@ -192,8 +192,8 @@ def _solve_by_levels(
         last = None
         for point in planner.central_path():
             found, off = planner.polished(point, last)
-            # Among solutions that are exact up to rounding, prefer the last one. A smaller barrier weight
-            # shows more clearly which constraints are active.
+            # Among solutions that are exact up to rounding, prefer the last one. It comes from the smallest
+            # barrier weight, which separates active from inactive constraints most clearly.
             if off <= EXACT or not residual <= off:
                 best, residual = found, off
             last = point
@@ -297,8 +297,8 @@ class _Planner:
                 best, least, since = found, residual, 0
             else:
                 since += 1
-            # Stop here, because ill-conditioning makes the error fluctuate near the optimum. ``polish``
-            # refines the result.
+            # Stop once the error is small and no longer falls. Near the optimum, ill-conditioning only makes
+            # it fluctuate, and ``polish`` refines the result later.
             if least < 1e-9 and since >= 3:
                 break
             if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(least, 1e-9):
@@ -337,7 +337,8 @@ class _Planner:
                     if found <= value - 0.1 * part * falls + 1e-15 * (abs(value) + money):
                         break
                     part *= 0.5
-                # Update the slack incrementally. Recomputing it near 0 would give only rounding error.
+                # Update each constraint's slack incrementally. Recomputing a slack near 0 as capacity minus
+                # load would give only rounding error.
                 x, slack = x + part * step, slack + part * narrower
                 if not falls > 1e-8 * weight:
                     break  # convergence is quadratic, so the remaining error is negligible

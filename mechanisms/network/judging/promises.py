@@ -95,7 +95,8 @@ def promises(found: Result) -> Iterator[Check]:
     )
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
     # A run that did not converge would pass the deviation check trivially, because the allowed gain grows
-    # with the distance from equilibrium. Show the value without a verdict in that case.
+    # with the distance from equilibrium. In that case, show the gain without marking the check as passed or
+    # failed.
     steady = found.temptation is None or found.temptation <= NEGLIGIBLE
     if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)
@@ -104,7 +105,8 @@ def promises(found: Result) -> Iterator[Check]:
 
 
 def _accuracy(found: Result) -> str:
-    # A run that stalled or hit ``max_rounds`` has neither proved nor observed the accuracy.
+    # A run that stalled or hit ``max_rounds`` met neither stopping rule: it has no proof of accuracy
+    # ("proved"), and its demands were not seen to match the capacities ("observed").
     if found.proved:
         return "proved"
     return "not reached" if found.stopped_unsatisfied else "observed"

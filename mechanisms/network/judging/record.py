@@ -1,4 +1,4 @@
-"""Compute errors, regrets and capacity violations for each step in the record of a network run."""
+"""Compute errors, regrets and capacity violations for each recorded iteration of a network run."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 
-# A limit on the best-response searches (about 1 ms each) that are spent on a run's recorded iterations.
+# The budget of best-response searches (about 1 ms each) for computing the agents' regrets over a run's
+# recorded iterations.
 RECORDED = 4000
 
 
@@ -62,7 +63,7 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     regrets: dict[int, float] = {}
     if not chosen.unheard:
         regrets = _regrets(sides[0], record, [int(rounds[k]) for k in complete], chosen.epoch)
-    if record.thinned_from is not None:  # rows are no longer consecutive steps
+    if record.thinned_from is not None:  # the record omits some iterations, so look up each row's iteration
         at, steps, _ = record.series("step", chosen.epoch)
         step = np.nanmax(steps[np.searchsorted(at, rounds[complete])], axis=1).astype(int).tolist()
         errors, regrets = ({step[k]: value for k, value in each.items()} for each in (errors, regrets))
@@ -110,7 +111,8 @@ def _regrets(
     stride = max(1, math.ceil(len(rounds) * len(contracts) / RECORDED))
     steps = sorted({*range(0, len(rounds), stride), len(rounds) - 1})
     wanted = [rounds[k] for k in steps]
-    # The recorded quotes, indexed by link or group name, then by sampled step, then by agent.
+    # The recorded demands and prices, indexed by link or group name, then by sampled iteration, then by
+    # agent.
     quotes: dict[str, list[dict[str, list[float]]]] = {}
     for name, members in _members(contracts).items():
         tables: list[dict[str, list[float]]] = [{i: [] for i in members} for _ in steps]

@@ -82,7 +82,7 @@ def _one_by_one(
             part = min((start[k] + d[k]) / (d[k] - towards[k]) for k in blocking)
             d = [d[k] + part * (towards[k] - d[k]) for k in range(n)]
             for k in blocking:
-                # Pin the first price that reaches 0 at that bound, and any price within rounding error of 0.
+                # Fix at 0 the price that reached 0 first, and any other price within rounding error of 0.
                 if start[k] + d[k] <= 1e-15 * max(1.0, start[k]):
                     d[k], free[k] = -start[k], False
         slopes = {k: _slope(hessian, excess, d, k) for k in range(n) if not free[k]}

@@ -97,7 +97,8 @@ class Responder(Taker):
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
     def claim(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
-        """Return the agent's contribution to the duality gap, at dual prices derived from the quotes.
+        """Return the agent's contribution to the duality gap. The dual variables are derived from the
+        prices that the agents proposed.
 
         Any prices give an upper bound on welfare, provided that all members of a channel use the same ones.
         """
@@ -130,7 +131,7 @@ class Responder(Taker):
         return worst
 
     def state(self) -> tuple[Any, ...]:
-        """Return the quotes that the agent will send next, for a snapshot."""
+        """Return the demand and prices that the agent will send next, for a snapshot."""
         return tuple(self._quotes.values())
 
     def restore(self, state: tuple[Any, ...]) -> None:

@@ -61,7 +61,9 @@ class BestResponse:
 
 
 def _with_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> Tables:
-    """Add up the quotes on each link or row once, instead of for every agent and every deviation."""
+    """Precompute the totals of the demands and prices on each link or constraint, so that they are not
+    summed again for every agent and every deviation.
+    """
     terms: dict[str, partial[tuple[float, ...]]] = {}
     for c in contracts.values():
         if isinstance(c, UnicastContract):
@@ -114,7 +116,7 @@ def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float
 
 
 def _ceiling(contract: NetworkContract) -> float:
-    """Return the largest demand that the agent may quote."""
+    """Return the largest demand that the agent may send."""
     return contract.ceiling if isinstance(contract, LinearContract) and contract.corners else math.inf
 
 

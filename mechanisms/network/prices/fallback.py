@@ -1,4 +1,5 @@
-"""Switch to provably convergent price steps while the default rule fails to shrink the duality gap.
+"""Switch temporarily to a provably convergent price rule when the default rule stops reducing the duality
+gap.
 
 FAST-PADR has no convergence proof. All agents know the same duality gap, however, so they can switch rules in
 the same step without extra messages. If the gap does not halve within ``PATIENCE`` price moves, they use the

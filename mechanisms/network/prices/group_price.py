@@ -48,7 +48,9 @@ class OffsetPrices:
         self.pairs: tuple[float, ...] = (0.0,) * (len(self._members) - 1)
 
     def state(self) -> OffsetState:
-        """Return the offsets and their momentum and step-size state as plain values, for a snapshot."""
+        """Return the members' price offsets, the momentum and the step size as plain values, for a
+        snapshot.
+        """
         guard = self._guard
         best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         now, before = tuple(self._offsets.values()), tuple(self._before.values())

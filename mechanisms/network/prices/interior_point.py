@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# The solver stops when its relative error reaches ACCURACY. Near the optimum (error below ROUGH) its
-# equations become singular, so there it undoes any step that fails to reduce the error.
+# The solver stops when its relative error reaches ACCURACY. Its equations become singular near the optimum,
+# so once the error is below ROUGH, the solver undoes any step that fails to reduce the error.
 ACCURACY, ROUGH = 1e-9, 1e-5
 # Each step goes at most this fraction of the way to the point where a price or slack variable would be 0.
 SHORT = 0.995

@@ -70,9 +70,9 @@ class LinearTaker(Taker):
             self.offsets.announce()
             four = self.offsets.quoted(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
-        # Four priced inequalities keep this agent's amount of a public good equal to those of the adjacent
-        # group members. The agent pays the prices of its two upper bounds (+1), and receives those of its two
-        # lower bounds (-1).
+        # This agent's amount of a public good must equal that of the previous and the next member of its
+        # group. Each equality is written as two inequalities, each with a price. The agent pays the price if
+        # the inequality bounds its amount from above (+1), and otherwise receives it (-1).
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
         self._ask(math.fsum(terms))

@@ -86,8 +86,8 @@ def minimise(
     mu = [0.0] * len(pairs.a)
     for on, number in zip(pairs.members, pairs.link, strict=True):
         # A receiver that takes less than its group's rate should have price 0, but the solver's prices are
-        # never exactly 0. Set a price to 0 if it is smaller than the receiver's shortfall in rate, each
-        # relative to its typical size.
+        # never exactly 0. So divide the receiver's price by a typical price, and its shortfall from the
+        # group's rate by a typical rate. Set the price to 0 if the first ratio is the smaller one.
         kept = [q for q in on if found.mu[q] * size >= found.u[q] * found.scale] or on
         total = math.fsum(found.mu[q] for q in kept)
         for q in kept:

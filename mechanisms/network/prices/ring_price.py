@@ -179,7 +179,8 @@ class RingPrices:
         load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
         excess = self._dynamics.excess(load, self._capacity)
         if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
-            # Keep the prices, so that rounding cannot put a price on a link that is exactly full.
+            # The link is free and not overloaded, so keep its prices at 0. Otherwise rounding error could
+            # give a positive price to a link that is exactly full.
             new = dict(z)
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:

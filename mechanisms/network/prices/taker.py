@@ -38,8 +38,9 @@ if TYPE_CHECKING:
 
     Replica = RowPrice | RingPrices | OffsetPrices
 
-# A bound on the relative rounding error of the duality gap. It allows 1.5 machine epsilons for each of two
-# utility values, and one for the price.
+# A bound on the relative rounding error of the duality gap. An agent's term of the gap is computed from two
+# utility values and a price. The bound allows 1.5 machine epsilons for each utility value, and one for the
+# price.
 ROUNDINGS = 4.0 * sys.float_info.epsilon
 # A safety factor on the step size of demand updates (proximal steps). The convergence proof needs the product
 # of the demand and price step sizes to be strictly below 1.
@@ -108,7 +109,7 @@ class GapContribution:
 
 
 class Taker(ABC):
-    """Base class for an agent's behaviour: choosing its quotes and updating prices.
+    """Base class for how an agent chooses the demands and prices that it sends, and how it updates prices.
 
     Attributes:
         contract: the agent's contract.
@@ -225,9 +226,9 @@ class Taker(ABC):
         if contract.corners:
             curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
             if self.dynamics.rule != "newton" and self.demand in (contract.lowest, contract.highest):
-                # Keep an agent that is priced out from slowing the price updates on its links. A demand at
-                # its minimum or maximum ignores small price changes, so report a lower price sensitivity,
-                # which allows larger steps. The further the price is from the marginal utility, the lower the
+                # A demand at its minimum or maximum does not react to small price changes. Report a lower
+                # price sensitivity in that case, so that this agent does not force small price steps on its
+                # links. The further the price is from the marginal utility, the lower the reported
                 # sensitivity.
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
