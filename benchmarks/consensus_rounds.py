@@ -191,7 +191,7 @@ def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float
     """
     hears, by_seed = network(graph), []
     for seed in range(SEEDS[graph]):
-        rng = np.random.default_rng([seed, 1])  # independent of the inputs' generator
+        rng = np.random.default_rng([seed, 1])  # a separate stream from the one that draws the inputs
         draw = lambda count, rng=rng: rng.random((draws, count))  # noqa: E731
         by_seed.append(rounds_by_numpy(primitive, hears, inputs(hears, seed), loss, draws, draw))
     medians = np.median(by_seed, axis=0)

@@ -21,7 +21,7 @@ NUMBERS = 33
 
 @dataclass(frozen=True)
 class Exchanged:
-    """The mean of an agent's final vector, which shows that the messages were processed."""
+    """An agent's result: the mean of its final vector. It shows that the agent processed its messages."""
 
     mean: float
 

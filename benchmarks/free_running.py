@@ -18,7 +18,9 @@ from pathlib import Path
 
 from vicinal.runner import run
 
-TICK = 0.2  # virtual seconds; short enough that ticks, not heartbeats, dominate the simulation
+# The length of an agent's tick in virtual seconds. It is short enough that the simulation consists mostly of
+# ticks rather than heartbeats.
+TICK = 0.2
 LOSS, DELAY, SLOW = 0.3, 20, 10
 GRAPHS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
 

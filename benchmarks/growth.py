@@ -37,7 +37,7 @@ SPARSE_LOOP = "sparse-loop"
 
 @dataclass(frozen=True)
 class Job:
-    """A problem of variable size.
+    """A benchmark problem that can be built for any number of agents.
 
     Attributes:
         usual: the usual number of agents.
@@ -59,14 +59,14 @@ def draw_weights(n: int) -> dict[str, float]:
 
 
 def build_default(n: int) -> Arguments:
-    """Share one good on a binary tree, without naming a mechanism."""
+    """Build a scenario in which n agents on a binary tree share one good under the default mechanism."""
     rng = np.random.default_rng(1)
     utilities = {i: {"theta": -rng.uniform(0.3, 2), "sigma": rng.uniform(10, 20)} for i in range(n)}
     return {"source": nx.full_rary_tree(2, n), "utilities": utilities, "capacities": [5.0 * n]}
 
 
 def build_link(mechanism: str, n: int) -> Arguments:
-    """Share one link among n flows that communicate over a binary tree."""
+    """Build a scenario in which n flows share one link. Their agents communicate over a binary tree."""
     return {
         "source": nx.full_rary_tree(2, n),
         "utilities": {i: {"family": "log", "w": w} for i, w in enumerate(draw_weights(n).values())},
@@ -76,7 +76,7 @@ def build_link(mechanism: str, n: int) -> Arguments:
 
 
 def build_multicast(n: int) -> Arguments:
-    """Send three streams to n receivers at the four leaves of a backbone."""
+    """Build a multicast scenario with three streams and n receivers at the four leaves of a backbone."""
     leaves = ("w1", "w2", "e1", "e2")
     flows = {f"r{k:05d}": {"from": "studio", "to": leaves[k % 4], "group": f"g{k % 3}"} for k in range(n)}
     overrides = {"environment.flows": flows, "topology.links": "hub"}
@@ -84,7 +84,7 @@ def build_multicast(n: int) -> Arguments:
 
 
 def build_households(scenario: str, n: int) -> Arguments:
-    """Share a feeder among n households, a tenth of which have the high type."""
+    """Build a scenario in which n households share a power line. A tenth of them have the high valuation."""
     overrides: Arguments = {"topology.agents": n, "environment.counts": [n - n // 10, n // 10]}
     if scenario.startswith("fair"):
         overrides["mechanism.eps"] = 0.25 / n
@@ -92,7 +92,7 @@ def build_households(scenario: str, n: int) -> Arguments:
 
 
 def build_market(scenario: str, n: int) -> Arguments:
-    """Trade among n agents, a third of which are suppliers."""
+    """Build a market scenario with n agents, a third of which are suppliers."""
     overrides = {"environment.consumers": n - n // 3, "environment.suppliers": n // 3}
     if "gossip" in scenario:
         overrides["topology.agents"] = n
@@ -100,7 +100,9 @@ def build_market(scenario: str, n: int) -> Arguments:
 
 
 def build_paths(n: int) -> Arguments:
-    """Trade paths through four edges. Each edge has two suppliers, and the other agents are consumers."""
+    """Build a market for paths in a network of four edges. Each edge has two suppliers, and the other
+    agents are consumers.
+    """
     edges, paths = ("ab", "bd", "ac", "cd"), ("ad", "ab", "cd")
     players: Arguments = {}
     for k, (agent, w) in enumerate(draw_weights(n).items()):
@@ -113,7 +115,7 @@ def build_paths(n: int) -> Arguments:
 
 
 def build_bandwidth(scenario: str, n: int) -> Arguments:
-    """Share 0.3 n links among n agents."""
+    """Build a scenario in which n agents share the bandwidth of 0.3 * n links."""
     return {
         "source": scenario,
         "overrides": {"environment.draw": {"agents": n, "links": max(8, 3 * n // 10)}},
@@ -121,7 +123,7 @@ def build_bandwidth(scenario: str, n: int) -> Arguments:
 
 
 def build_matching(n: int) -> Arguments:
-    """Match one half of the agents with the other, for 200 rounds."""
+    """Build a scenario that matches one half of the agents with the other in 200 bidding rounds."""
     agents = list(draw_weights(n))
     topology = {"nodes": agents, "edges": [[agents[0], other] for other in agents[1:]]}
     overrides = {"topology": topology, "environment.side": agents[: n // 2], "mechanism.rounds": 200}
@@ -129,7 +131,7 @@ def build_matching(n: int) -> Arguments:
 
 
 def build_garage(n: int) -> Arguments:
-    """Charge n vehicles behind one transformer in three periods."""
+    """Build a scenario in which n electric vehicles share one transformer to charge over three periods."""
     vehicles = {i: {"device": "vehicle", "energy": 5.0 * w, "power": 7.0} for i, w in draw_weights(n).items()}
     agents = list(vehicles)
     overrides = {
@@ -210,7 +212,7 @@ def measure_here(name: str, agents: int, seconds: int, gibibytes: int) -> dict[s
 def measure(name: str, agents: int, seconds: int, gibibytes: int) -> list[str]:
     """Measure one job in a new process. Return the table cells for agents, CPU time, memory and rounds."""
     options = [f"--agents={agents}", f"--seconds={seconds}", f"--gib={gibibytes}", "--json"]
-    # Idle BLAS threads spin, which would count as CPU time.
+    # Use one BLAS thread, because idle BLAS threads busy-wait and would inflate the measured CPU time.
     command, env = (
         [sys.executable, "-P", __file__, name, *options],
         os.environ | {"OPENBLAS_NUM_THREADS": "1"},

@@ -75,7 +75,7 @@ async def play(
     scenario: str = SCENARIO,
     virtual: bool = False,
 ) -> Any:
-    """Run a scenario over processes, or in virtual time, and return its result."""
+    """Run a scenario with real processes or in virtual time, and return its result."""
     with tempfile.TemporaryDirectory() as directory:
         return await run_async(
             scenario,

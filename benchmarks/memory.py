@@ -35,7 +35,7 @@ COMPLETE = {"topology.generator": "complete"}
 
 
 class Case(NamedTuple):
-    """One measurement.
+    """The problem, size and execution mode for one measurement of memory use.
 
     Attributes:
         problem: a problem of ``benchmarks.wide``, or a job of ``benchmarks.growth`` if the width is 0.

@@ -33,8 +33,8 @@ BUNDLED = (
     *("network-corn-5", "network-abilene-18", "network-nsfnet-24"),
     *("network-multicast-9", "network-wireless-8", "network-microgrid-7"),
 )
-# Settings that make every run take exactly 12 iterations, by using an unreachable tolerance. Most of those
-# iterations are far from convergence.
+# Settings that stop every run after exactly 12 iterations: the tolerance is too tight to end it earlier. In
+# most of those iterations, the agents are still far from convergence.
 CUT = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "record.every=0")
 RANDOM = tuple(
     f"{mechanism}, {graph}"

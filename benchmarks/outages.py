@@ -61,12 +61,15 @@ async def amnesia(k: int) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def _clocks() -> Iterator[dict[str, float]]:
-    """Capture the monotonic times at which a run is ``launched`` and its fault schedule ``began``."""
+    """Yield a dict that receives two monotonic times: when the run is launched (key ``launched``) and when
+    its fault schedule starts (key ``began``).
+    """
     clocks: dict[str, float] = {}
     real_init, real_begin = faults.Chaos.__init__, faults.Chaos.begin
 
     def init(self: Any, *how: Any) -> None:
-        # Take this as the launch time. Only the creation of directories comes earlier.
+        # Use the creation of the fault injector as the run's launch time. Before that, the run only creates
+        # directories.
         clocks["launched"] = time.monotonic()
         real_init(self, *how)
 

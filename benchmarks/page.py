@@ -48,7 +48,8 @@ FLAGS += ["--disable-background-networking", "--disable-component-update"]
 
 @dataclass
 class Phase:
-    """The measurements of one time interval with no web page, with an event reader, or with a browser.
+    """The measurements of one time interval, during which the run's web page is off, is read by a client
+    that does not render it, or is open in a browser.
 
     Attributes:
         kind: the condition: OFF, READER or BROWSER.

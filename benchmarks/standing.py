@@ -43,7 +43,8 @@ HANG = 300
 
 
 class Network:
-    """A broker and one ``vicinal agent`` per member, on a binary tree or a ring with chords (degree 4).
+    """The processes under test: a broker, and one ``vicinal agent`` per member of the network. The graph
+    is a binary tree or a ring with chords (degree 4).
 
     Attributes:
         printed: decision number -> member -> the decision that the agent printed at the time.
@@ -106,7 +107,9 @@ class Network:
             ready.set_exception(RuntimeError(f"{name} did not start: {line.decode()}"))
 
     async def kill(self, name: str) -> None:
-        """Kill an agent, or the broker's server together with the command that would restart it."""
+        """Kill an agent or the broker. For the broker, kill both the server and the process that would
+        restart it.
+        """
         if name == BROKER:
             os.kill(self.server_pid, signal.SIGKILL)
         self.processes[name].kill()
@@ -119,7 +122,7 @@ class Network:
         await asyncio.gather(*self._readers, *(process.wait() for process in self.processes.values()))
 
     def is_confirmed(self, number: int) -> bool:
-        """Return whether all members confirmed this decision together and in time."""
+        """Return whether all members took part in decision ``number``, and each confirmed it on time."""
         count, entries = len(self.members), self.printed[number].values()
         return count == sum(
             e["status"] == "confirmed" and e["members"] == count and not e["late"] for e in entries
@@ -135,12 +138,12 @@ class Network:
         return max(entry["received"] for entry in self.printed[number].values())
 
     def usage(self) -> tuple[float, float]:
-        """Return an agent's mean CPU seconds so far and its mean resident memory in MB."""
+        """Return the CPU seconds used so far and the resident memory in MB, both averaged over the agents."""
         cpu, memory = zip(*(usage_of(self.processes[member].pid) for member in self.members), strict=True)
         return statistics.mean(cpu), statistics.mean(memory)
 
     def audit(self) -> dict[str, Any]:
-        """Compare the ledgers with each other and with every vote that the agents have printed."""
+        """Compare the agents' ledgers of decisions with each other and with the entries that they printed."""
         with open_ledgers([self.root / member for member in self.members]) as ledgers:
             statement = Statement(ledgers)
             stored = {(each.number, member): decision_data(each) for member, each in statement.read()}
@@ -223,7 +226,9 @@ async def steady(network: Network, seconds: float) -> dict[str, Any]:
 
 
 async def crashes(network: Network, count: int) -> dict[str, Any]:
-    """Kill processes during decisions. Count the intervals from their return to a decision of all members."""
+    """Kill and restart agents and the broker while decisions are in progress. Measure how many decision
+    intervals pass after each restart until all members confirm a decision again.
+    """
     rng, interval, figures = random.Random(0), network.interval, defaultdict(list)
     for name in [*rng.choices(network.members, k=count), *[BROKER] * count]:
         latest = max(filter(network.is_confirmed, list(network.printed)))
@@ -240,7 +245,7 @@ async def crashes(network: Network, count: int) -> dict[str, Any]:
 
 
 async def idle(network: Network) -> dict[str, Any]:
-    """Measure two whole intervals, including their decisions."""
+    """Measure the agents' CPU and memory use over two whole decision intervals with constant inputs."""
     before, seconds = network.usage(), 2 * network.interval
     await asyncio.sleep(seconds)
     after = network.usage()

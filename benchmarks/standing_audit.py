@@ -1,4 +1,6 @@
-"""Check the guarantees of a virtual standing network against all of its ledgers and devices."""
+"""Check the guarantees of a simulated standing network, whose agents stay up and decide repeatedly. The
+checks use all members' decision ledgers and the limits on their devices.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,9 @@ class Audit:
         network.on_decision = lambda member, decision: self.reports.append((member, decision))
 
     def list_confirmed(self) -> list[dict[str, Decision]]:
-        """Return member -> ledger entry for each decision that at least one member has confirmed."""
+        """List the decisions that at least one member has confirmed, each as a dict from member to ledger
+        entry.
+        """
         groups: dict[str | None, dict[str, Decision]] = defaultdict(dict)
         for member, site in self._network.sites.items():
             for decision in site.ledger.decisions():
@@ -34,7 +38,7 @@ class Audit:
         return [group for group in groups.values() if any(d.status == "confirmed" for d in group.values())]
 
     def find_violations(self) -> Iterator[str]:
-        """Describe each violation, starting with the name of the guarantee."""
+        """Yield a message for each violation of a guarantee. The message starts with the guarantee's name."""
         network = self._network
         for peak, capacity in zip(network.peak, network.config.capacity, strict=True):
             if peak > capacity * (1 + 1e-12):
@@ -59,7 +63,7 @@ class Audit:
         if any(entry.verdict != first.verdict for entry in others):
             yield f"agreement: {first.id} has different verdicts"
         balance = math.fsum(entry.payment or 0.0 for entry in entries)
-        # The tolerance is the price of one step of every resource.
+        # Payments must sum to zero, within the cost of one rounding unit (`step`) of every resource.
         price = max(sum(map(abs, entry.price)) for entry in entries)
         if abs(balance) > price * self._network.config.step:
             yield f"payments: those of {first.id} sum to {balance}"

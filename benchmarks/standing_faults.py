@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 
     from vicinal.node._standing.decision import Decision
 
-# Seeds cycle through these kinds of network. The cheaper kinds recur more often.
+# The kinds of network that successive seeds cycle through. Kinds that are faster to simulate are listed more
+# often.
 _GOODS = ("summary", "private-goods", "several-goods")
 KINDS = (*_GOODS, "unicast", "convex", *_GOODS, *_GOODS[:2])
 INTERVAL, GUARD, STEP = 30.0, 4.0, 0.001
@@ -39,7 +40,9 @@ FOUNDERS, NEWCOMER = "abcd", "e"
 
 
 def build_network(kind: str, edges: Sequence[Sequence[str]], shares: dict[str, float]) -> NetworkFile:
-    """Return a network whose fallback shares use up every capacity."""
+    """Return a network in which each capacity equals the sum of the members' fallback shares, the amounts
+    that they may use without a decision.
+    """
     members, total = list(shares), sum(shares.values())
     tables: dict[str, Any] = {
         "topology": {"nodes": members, "edges": [list(edge) for edge in edges if set(edge) <= set(members)]},
@@ -53,7 +56,7 @@ def build_network(kind: str, edges: Sequence[Sequence[str]], shares: dict[str, f
         tables["environment"] = {"capacities": [total, 2 * total]}
         tables["fallback"] = {member: [share, 2 * share] for member, share in shares.items()}
     elif kind == "unicast":
-        spur = sorted({*edges[0], *edges[1]})  # three members in a row
+        spur = sorted({*edges[0], *edges[1]})  # three consecutive members, who share a second link
         links = {"trunk": {"capacity": total, "agents": members}, "spur": {"capacity": 3, "agents": spur}}
         tables["environment"] = {"kind": "network", "links": links}
         tables["fallback"] = {m: {"trunk": x, "spur": float(m in spur)} for m, x in shares.items()}
@@ -77,7 +80,7 @@ def draw_input(kind: str, rng: random.Random, now: float) -> dict[str, Any]:
 
 
 class Trial:
-    """One seed of the campaign: a random network, its faults and its membership changes."""
+    """One simulation, generated from a seed: a random network, its faults and its membership changes."""
 
     def __init__(self, seed: int) -> None:
         self.kind, self._rng = KINDS[seed % len(KINDS)], random.Random(seed)
@@ -92,7 +95,7 @@ class Trial:
         self._edges += [(NEWCOMER, other) for other in rng.sample(FOUNDERS, rng.randint(1, 2))]
         self._shares = dict(zip(FOUNDERS, rng.sample((0.0, 2.5, 3.5, 6.0), 4), strict=True))
         self._file = build_network(self.kind, self._edges, self._shares)
-        # Base inputs by member, and updates by tag.
+        # Initial inputs are stored under the member's name, and later updates under a unique tag.
         self._inputs = {name: draw_input(self.kind, rng, START) for name in FOUNDERS + NEWCOMER}
         self.network = VirtualStandingNetwork(
             self._file.config, {}, start=START, seed=seed, fate=self._deliver
@@ -116,7 +119,9 @@ class Trial:
             return [*self._audit.find_violations(), *self._check_results()]
 
     def _schedule(self, within: float, action: Callable[[], object]) -> None:
-        """Run an action at a random time in the next seconds, at the latest when the faults end."""
+        """Run an action at a random time in the next ``within`` seconds, but no later than the end of the
+        period of faults.
+        """
         self.network.call_at(min(self.network.now + self._rng.uniform(0, within), self._calm_at), action)
 
     def _deliver(self, rng: random.Random, src: str, dst: str, topic: str, _: float) -> Sequence[float]:
@@ -163,7 +168,9 @@ class Trial:
         self.network.set_input(self._rng.choice(list(self.network.sites)), {**self._inputs[tag], "tag": tag})
 
     def _change_membership(self) -> None:
-        """Add or remove the newcomer, or swap two fallback shares. Owners get the file at different times."""
+        """Add or remove the member ``NEWCOMER``, or swap the fallback shares of two members. Each member
+        receives the updated network file at its own random time.
+        """
         shares = self._shares
         if self._rng.random() < 0.4:
             first, second = self._rng.sample(FOUNDERS, 2)
@@ -199,7 +206,9 @@ class Trial:
                 yield from self._check_accuracy(group)
 
     def _check_accuracy(self, group: dict[str, Decision]) -> Iterator[str]:
-        """Compare a decision about goods with the participants' optimum, found by bisection on the price."""
+        """Compare a decided allocation of goods with the optimum for the members that took part. The
+        optimum is found by bisection on the price.
+        """
         entries = list(group.values())
         inputs = [self._inputs[entry.tag or name] for name, entry in group.items()]
         theta, sigma = (np.array([own[key] for own in inputs]) for key in ("theta", "sigma"))
@@ -237,7 +246,9 @@ def run_campaign(seeds: range) -> int:
 
 
 def measure_memory(decisions: int) -> None:
-    """Print the memory of three members with ledgers on disk. An input changes before every decision."""
+    """Print the memory use of a network of three members that store their ledgers on disk. An input
+    changes before every decision.
+    """
     rng, file = random.Random(0), build_network("summary", ["ab", "bc", "ca"], dict.fromkeys("abc", 3.0))
     pools = {name: file.pool(name, draw_input("summary", rng, START)) for name in "abc"}
     statuses: Counter[str] = Counter()

@@ -1,4 +1,5 @@
-"""Check the decisions of standing networks on many random problems. The tests run the first few seeds.
+"""Check the decisions of standing (continuously running) networks on many random problems. The test suite
+covers only the first few of these problems.
 
 Usage: python -m benchmarks.standing_mechanisms
 """
@@ -8,7 +9,9 @@ from tests.mechanisms.standing.test_horizon import check_night
 
 
 def main() -> None:
-    """Print the counts. A violated error bound, capacity or energy requirement raises an error."""
+    """Print how many random problems of each kind were solved. Raise an error if a decision violates an
+    error bound, a capacity or an energy requirement.
+    """
     for name, check, seeds in (("goods", check_goods, 1000), ("links", check_links, 1000)):
         verdicts = [check(seed) for seed in range(seeds)]
         good = sum(not verdict.faults for verdict in verdicts)

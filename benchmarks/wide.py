@@ -1,4 +1,5 @@
-"""Problems of variable width for every mechanism: many goods, alternatives, links, types or periods.
+"""Benchmark problems of variable width for every mechanism. The width is the number of goods,
+alternatives, links, types or periods.
 
 Each function takes the number of agents and the width, and returns the arguments of ``vicinal.run``.
 """
@@ -15,7 +16,9 @@ Arguments = dict[str, Any]
 
 
 def build(environment: Arguments, mechanism: Arguments, topology: int | Arguments, **more: Any) -> Arguments:
-    """Return the arguments for a scenario. A number as the topology stands for a binary tree of that size."""
+    """Return the arguments for a scenario. An integer ``topology`` selects a binary tree with that many
+    agents.
+    """
     if isinstance(topology, int):
         topology = {"generator": "binary-tree", "agents": topology}
     sections = {"seed": 1, "topology": topology, "environment": environment, "mechanism": mechanism}
@@ -28,40 +31,42 @@ def name_agents(agents: int) -> list[str]:
 
 
 def build_goods(mechanism: str, agents: int, goods: int) -> Arguments:
-    """Share private goods, or choose the features of a public good."""
+    """Build a scenario in which agents share private goods or choose the features of a public good."""
     public = {"kind": "public-goods", "features": goods}
     environment = public if mechanism == "public-goods" else {"capacities": [float(agents)] * goods}
     return build(environment | {"eta": 3.0}, {"name": mechanism}, agents)
 
 
 def build_price_search(agents: int, goods: int) -> Arguments:
-    """Share private goods of which no agent may get a negative amount."""
+    """Build a scenario in which agents share private goods and no share may be negative."""
     return build({"capacities": [float(agents)] * goods, "floor": 0.0}, {}, agents)
 
 
 def build_consensus(primitive: str, agents: int, numbers: int) -> Arguments:
-    """Combine one vector per agent."""
+    """Build a consensus scenario in which each agent's input is a vector of length ``numbers``."""
     return build({"kind": "consensus", "shape": [numbers]}, {"primitive": primitive}, agents)
 
 
 def build_vote(agents: int, alternatives: int, rounds: int = 20) -> Arguments:
-    """Choose among alternatives."""
+    """Build a scenario in which agents vote on the given number of alternatives."""
     return build({"kind": "alternatives", "alternatives": alternatives}, {"rounds": rounds}, agents)
 
 
 def build_items(agents: int, items: int) -> Arguments:
-    """Give one item to each agent."""
+    """Build a scenario that assigns one item to each agent."""
     return build({"kind": "items", "items": items}, {"rounds": 20}, agents)
 
 
 def build_partners(agents: int, partners: int) -> Arguments:
-    """Match the agents with a larger number of possible partners, who are agents too."""
+    """Build a matching scenario with ``agents`` agents on one side and ``partners`` on the other, larger
+    side.
+    """
     side = name_agents(agents + partners)[:agents]
     return build({"kind": "partners", "side": side}, {"rounds": 10}, agents + partners)
 
 
 def build_types(mechanism: str, agents: int, types: int) -> Arguments:
-    """Share one good among agents of many possible types."""
+    """Build a scenario in which agents share one good, and each has one of ``types`` possible valuations."""
     levels = [5.0 + 10.0 * k / types for k in range(types)]
     environment = {"kind": "types", "valuation": "grid", "types": levels, "cost": 0.3, "minimum": 0.1}
     fairness = {"eps": 1e-4 / agents} if mechanism.startswith("fair") else {}
@@ -69,7 +74,7 @@ def build_types(mechanism: str, agents: int, types: int) -> Arguments:
 
 
 def build_links(mechanism: str, agents: int, links: int) -> Arguments:
-    """Share links of which each has two users."""
+    """Build a network scenario in which each link is shared by two agents."""
     ids = name_agents(agents)
     shared = {
         f"l{k}": {"capacity": 1.0 + k / links, "agents": [ids[k % agents], ids[(k + 1) % agents]]}
@@ -82,14 +87,14 @@ def build_links(mechanism: str, agents: int, links: int) -> Arguments:
 
 
 def build_bandwidth(mechanism: str, agents: int, links: int) -> Arguments:
-    """Share links of which each agent needs at least a half."""
+    """Build a bandwidth scenario in which each agent uses at least half of all links."""
     draw = {"agents": agents, "links": links, "each": [links // 2, links]}
     environment = {"kind": "bandwidth", "draw": draw, "hosted": True}
     return build(environment, {"name": mechanism}, {"links": "hub"}, stopping={"tolerance": 1e-3})
 
 
 def build_market(mechanism: str, consumers: int, suppliers: int) -> Arguments:
-    """Trade one good that has many suppliers."""
+    """Build a market scenario with one good and many suppliers."""
     environment = {
         "kind": "two-sided-market",
         "consumers": consumers,
@@ -102,7 +107,7 @@ def build_market(mechanism: str, consumers: int, suppliers: int) -> Arguments:
 
 
 def build_path(consumers: int, edges: int) -> Arguments:
-    """Trade along one path, each edge of which has two suppliers."""
+    """Build a market in which consumers buy capacity along one path. Each edge has two suppliers."""
     path = {f"e{k}": [f"n{k}", f"n{k + 1}"] for k in range(edges)}
     players: Arguments = {
         f"{edge}-{k}": {"edge": edge, "cost": {"form": "quadratic", "slope": k / edges}}
@@ -117,13 +122,13 @@ def build_path(consumers: int, edges: int) -> Arguments:
 
 
 def build_stages(agents: int, stages: int) -> Arguments:
-    """Play a contribution game of two players; the other agents relay."""
+    """Build a multi-stage contribution game with two players. The other agents only relay messages."""
     environment = {"kind": "contribution", "players": name_agents(agents)[:2], "stages": stages}
     return build(environment, {"grid": 3, "refine": 0}, agents)
 
 
 def build_periods(agents: int, periods: int) -> Arguments:
-    """Charge vehicles behind one transformer."""
+    """Build a scenario in which electric vehicles share one transformer to charge over several periods."""
     vehicles = {
         agent: {"device": "vehicle", "energy": periods * (1.0 + k / agents), "power": 7.0}
         for k, agent in enumerate(name_agents(agents))

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from vicinal.broker.processors import CGROUP
 
-# The environment variable that replaces all detected limits.
+# The environment variable with which a user can override all detected memory limits.
 OVERRIDE = "VICINAL_MEMORY"
 PROC = Path("/proc")
 _UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB", "PiB")
@@ -35,7 +35,7 @@ class MemoryLimit(NamedTuple):
 
 
 def find_limits() -> list[MemoryLimit]:
-    """Return the limits that this system reveals, which on Windows are none.
+    """Return the memory limits that can be detected on this system. On Windows, none can be detected.
 
     Swap space and reclaimable caches count as available.
 
@@ -67,14 +67,16 @@ def is_out_of_memory(error: BaseException | None) -> bool:
 
 
 def release_frames(error: BaseException | None) -> None:
-    """Free the data that the tracebacks of an exception and of its predecessors keep alive."""
+    """Clear the tracebacks of an exception and of its chained exceptions, to free the data that they
+    reference.
+    """
     while error is not None:
         error.__traceback__, error = None, error.__context__ or error.__cause__
     gc.collect()
 
 
 def parse_size(text: str) -> int | None:
-    """Return the bytes of a size such as ``512M`` or ``1.5GiB``, or None if the text is not a size."""
+    """Convert a size such as ``512M`` or ``1.5GiB`` to bytes. Return None if the text is not a size."""
     match = _SIZE.fullmatch(text.lower())
     return None if match is None else math.ceil(float(match[1]) * 1024 ** (2 + "mgt".index(match[2])))
 
@@ -103,14 +105,15 @@ def _find_process_limits() -> list[MemoryLimit]:
 
 
 def _find_group_limits(swap: int) -> list[MemoryLimit]:
-    """Return the limits of this process's control group and its ancestors, in version 2 or 1."""
+    """Return the memory limits of this process's cgroup and its ancestors. Supports cgroup v1 and v2."""
     limits = []
     for line in _read(PROC / "self/cgroup").splitlines():
         _, controllers, path = line.split(":", 2)
         if controllers and "memory" not in controllers.split(","):
             continue
         root, name = (CGROUP / "memory", "limit_in_bytes") if controllers else (CGROUP, "max")
-        # A container may see its own group at the root, although the path names the group on the host.
+        # Try every ancestor up to the root. In a container, `path` may be the cgroup's path on the host,
+        # while the cgroup itself is mounted at the root.
         own = Path(path.lstrip("/"))
         for group in (root / relative for relative in (own, *own.parents)):
             if not (limit := _read(group / f"memory.{name}")).isdigit():
@@ -127,13 +130,13 @@ def _find_machine_limit(machine: dict[str, int]) -> list[MemoryLimit]:
         return [MemoryLimit(machine["MemAvailable"] + machine.get("SwapFree", 0), "free memory and swap")]
     with contextlib.suppress(AttributeError, ValueError, OSError):
         if (physical := os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")) > 0:
-            # macOS compresses memory and adds swap space on demand.
+            # Allow twice the physical memory, because macOS compresses memory and adds swap space on demand.
             return [MemoryLimit(2 * physical, "twice the physical memory")]
     return []
 
 
 def _read_table(path: Path) -> dict[str, int]:
-    """Return the bytes in a file with lines such as ``VmSize: 12 kB`` or ``anon 4096``."""
+    """Parse a file with lines such as ``VmSize: 12 kB`` or ``anon 4096`` into a dict from name to bytes."""
     rows = re.findall(r"^(\w+):?\s+(\d+)( kB)?$", _read(path), re.MULTILINE)
     return {name: int(number) * (1024 if unit else 1) for name, number, unit in rows}
 

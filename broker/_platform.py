@@ -52,8 +52,8 @@ def lock_file(path: Path) -> Iterator[None]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
         return
-    # A Windows lock also blocks readers, so lock a second file. SQLite has the only portable file lock in
-    # the standard library.
+    # On Windows, a lock also blocks readers of the file, so lock a separate file instead. Use SQLite for
+    # this, because it has the only portable file lock in the standard library.
     import sqlite3
 
     with contextlib.ExitStack() as stack:

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.broker.mqtt import Client
     from vicinal.broker.transport import Address
 
-# Seconds to wait for a large message after a later one has arrived, because some brokers reorder messages.
+# Seconds to keep waiting for a large test message once a small message sent after it has arrived. The wait is
+# needed because some brokers reorder messages.
 REORDERING = 0.1
 
 
@@ -104,7 +105,8 @@ class BrokerProbe:
             async with _Session(self, Will(self.topic, b"will")) as session:
                 await session.transport._abort()
         except BrokerError:
-            async with _Session(self):  # if this fails too, the will was not the cause
+            # Connect again without a last will. If that also fails, the will did not cause the error.
+            async with _Session(self):
                 raise BrokerRefused(
                     f"{self.address}: refuses a connection that has a retained last will; allow last wills "
                     f"on topics such as {self.topic}"
@@ -129,13 +131,14 @@ class BrokerProbe:
             low, high = (middle, high) if await self._delivers_size(middle) else (low, middle)
         if not low:
             raise BrokerUnreachable(f"{self.address}: delivers no messages on {self.topic}")
-        # Repeat the first test, so that a message lost by chance is not mistaken for a limit.
+        # Try the full size again, so that a message lost by chance is not mistaken for a size limit.
         return None if await self._delivers_size(size) else low
 
     async def _delivers_size(self, size: int) -> bool:
         async with _Session(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
-            # Follow the message with a marker, which reveals a silent drop without waiting for the timeout.
+            # Send a small marker after the test message. If only the marker arrives, the broker has silently
+            # dropped the test message, and there is no need to wait for the timeout.
             session.transport.publish(self.topic, bytes(size))
             session.transport.publish(self.topic, b"?")
             if not await session.receives(b"?") and not session.lost:
@@ -152,7 +155,8 @@ class BrokerProbe:
         sessions: list[_Session] = []
         deadline = time.monotonic() + self.timeout
         try:
-            # Connect one at a time, so that a limit on bursts is not mistaken for one on connections.
+            # Open the connections one at a time, so that a rate limit is not mistaken for a limit on their
+            # number.
             while len(sessions) < count and time.monotonic() < deadline:
                 sessions.append(session := _Session(self))
                 await session.transport.open(self.timeout)

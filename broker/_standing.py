@@ -1,4 +1,6 @@
-"""Topics and broker permissions of a standing network, in which every agent has its own owner."""
+"""Topics and broker permissions of a standing network: one that stays up and decides repeatedly, and in
+which every agent has its own owner.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,7 @@ from vicinal.broker import access
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-# The broker user of the person who admits and removes members.
+# The broker user name of the network's operator, who admits and removes members.
 OPERATOR = "operator"
 
 
@@ -27,7 +29,8 @@ class MemberTopics:
         self.limit = f"{prefix}/limit"
         self.problems = f"{prefix}/problems"
         self.availability = f"{prefix}/availability"
-        # The fallback share in use. This is the only topic that the operator's user may read.
+        # The topic for the member's current fallback share, the amount that it may use without a decision. It
+        # is the only topic that the operator may read.
         self.fallback = f"{prefix}/fallback"
 
     @property

@@ -48,7 +48,8 @@ _UNAVAILABLE = (3, 0x88)
 # Bytes added to each message's size when measuring the send queue, so that the queue's limit also applies to
 # empty messages.
 OVERHEAD = 100
-# Seconds to wait for pending messages, and then for DISCONNECT, if the peer does not read.
+# The timeout in seconds for each step of closing: sending the pending messages, and then sending DISCONNECT.
+# It expires if the broker has stopped reading.
 CLOSE_TIMEOUT = 5.0
 # Seconds between checks of the keep-alive and of the socket's error state.
 _CHECK_EVERY = 0.5
@@ -156,8 +157,8 @@ class AiomqttTransport(Transport):
 
     async def _watch(self, client: _Client) -> None:
         try:
-            # Messages go straight to a callback and never appear here, so this loop only waits for the
-            # disconnect.
+            # This loop only waits for the disconnect. It receives no messages, because they are passed
+            # directly to a callback.
             async for _ in client.messages:
                 pass
         except aiomqtt.MqttError as error:

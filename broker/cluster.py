@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# The maximum number of replicas of retained messages. It is set explicitly because NATS would choose it when
-# the first client connects, possibly before all servers are up.
+# The maximum number of replicas of retained messages. The number is set explicitly. Otherwise NATS would
+# choose it when the first client connects, possibly before all servers are up.
 _MOST_REPLICAS = 3
 # The timeout in seconds for requests to JetStream, the storage layer of NATS (default 5). A request that is
 # lost during a leader election, at start-up or after a crash, delays a connecting client by this long.

@@ -147,7 +147,7 @@ def encode_again(asks: bool, payloads: Sequence[bytes]) -> bytes:
 
 
 class Prefix:
-    """The part of the header that an agent's messages share, packed once."""
+    """The header fields that are the same in all of an agent's messages, encoded once for reuse."""
 
     __slots__ = ("head",)
 
@@ -234,7 +234,8 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
     if isinstance(value, float):
         return math.isfinite(value)
     if isinstance(value, dict):
-        # MessagePack decoders refuse other key types to prevent hash collision attacks.
+        # Allow only str and bytes as keys. MessagePack decoders refuse other key types, to prevent hash
+        # collision attacks.
         if wrong := [key for key in value if not isinstance(key, str | bytes)]:
             raise TypeError(f"cannot encode a dict with the key {wrong[0]!r:.100}; expected str or bytes")
         return all(finite(item, nest - 1) for item in value.values())

@@ -145,8 +145,8 @@ class EmbeddedBroker:
             await before.end()
 
     async def move(self) -> Path:
-        """Restart the server without its retained messages, keeping its files in another folder if possible.
-        Return the folder that it now uses.
+        """Restart the server in a different folder if possible, and return the folder that it now uses.
+        The retained messages are discarded.
 
         Raises:
             BrokerError: as ``start``.
@@ -239,7 +239,8 @@ class EmbeddedBroker:
         try:
             either: set[asyncio.Future[Any]] = {asking, run.ended, run.unstored}
             await asyncio.wait(either, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
-            # Check for an exit first: another program that took the port may accept and never answer.
+            # Check first whether the server has exited. If another program has taken the port, that program
+            # may accept the probe's connection and never answer.
             if run.ended.done():
                 raise BrokerError(f"{self._server} did not start: {run.ended.result()}")
             if run.unstored.done():

@@ -213,9 +213,9 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._incomplete = bytearray()  # undispatched input: a partial packet, or a backlog
         self._expected = 0  # the length of the partial packet, if known
         self._out: list[bytes] = []  # output of the current event loop iteration
-        self._room = 0  # bytes that still fit in the write buffer
-        # `_held` is true while reading from the socket is paused. It is not named `_paused`, because asyncio
-        # uses that attribute for paused writing.
+        self._room = 0  # The number of bytes that still fit in the write buffer.
+        # The flag `_held` is true while reading from the socket is paused. It is not named `_paused`, because
+        # asyncio uses that attribute for paused writing.
         self._reading = self._held = False
 
     @property

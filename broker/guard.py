@@ -28,8 +28,9 @@ GRACE = 3.0
 # The size in bytes at which the server's log is rotated, keeping one old file. The limit is needed because
 # the log may be stored in memory and grows with every denied publish.
 LOG_LIMIT = 4_000_000
-# The prefixes of the log lines in which nats-server reports that it cannot write to disk. They follow the
-# process id and time. Clients cannot forge them: lines that quote a client start with the client's address.
+# The prefixes of the log messages in which nats-server reports that it cannot write to disk. In a log line,
+# the message follows the process id and time. Clients cannot forge these prefixes, because any message that
+# quotes a client starts with the client's address.
 _UNSTORED = (
     b"[ERR] JetStream failed to store ",
     b"[WRN] Stream create failed for ",

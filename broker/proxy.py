@@ -136,8 +136,8 @@ class Proxy:
             client.abort()
 
     def _generator(self, client: Client, up: bool) -> random.Random:
-        # Reuse the random generator after a reconnection, or every connection would start with the same
-        # losses.
+        # Keep a client's random generator across reconnections. A newly seeded generator would make each of
+        # its connections start with the same losses.
         name = client.user if client.user is not None else client.client_id
         if (name, up) not in self._generators:
             self._generators[name, up] = random.Random(f"{self._seed} {name} {up}")

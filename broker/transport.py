@@ -16,7 +16,8 @@ from urllib.parse import unquote, urlsplit
 OnMessage = Callable[[str, bytes], None]
 OnLost = Callable[[str], None]
 
-# The size of a connection's write buffer. Further messages are dropped and counted; agents retransmit them.
+# The size in bytes of a connection's write buffer. Messages that do not fit are dropped and counted, and
+# agents retransmit them later.
 WRITE_LIMIT = 8 * 1024 * 1024
 # The maximum size of an incoming packet; a larger one closes the connection. The embedded broker limits
 # payloads to half this size.
@@ -81,7 +82,9 @@ class Address:
         return f"{'mqtts' if self.tls else 'mqtt'}://{self.host}:{self.port}"
 
     def turn(self, attempt: int) -> Address:
-        """Return the address for a connection attempt (from 0), cycling through the cluster's servers."""
+        """Return the address to use for an attempt to connect. Attempts are numbered from 0, and cycle
+        through the cluster's servers.
+        """
         if not self.others:
             return self
         host, port = ((self.host, self.port), *self.others)[attempt % (1 + len(self.others))]
@@ -162,8 +165,10 @@ class Transport(abc.ABC):
         will: last will, or None.
     """
 
-    dropped: int = 0  # publishes refused because the write buffer was full or the connection gone
-    # The most topic filters in one SUBSCRIBE packet, or None for no limit. AWS IoT Core accepts eight.
+    # The number of messages dropped because the write buffer was full or the connection was down.
+    dropped: int = 0
+    # The maximum number of topic filters in one SUBSCRIBE packet, or None for no limit. The default is eight,
+    # which is what AWS IoT Core accepts.
     _filters_per_packet: int | None = 8
 
     def __init__(

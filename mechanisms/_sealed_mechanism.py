@@ -23,8 +23,8 @@ T = TypeVar("T")
 
 
 class SealedMechanism(DirectMechanism[T]):
-    """A direct mechanism that gives each agent a secret, so that it can commit to values before revealing
-    them.
+    """A direct mechanism in which agents commit to values before revealing them. Each agent is given a
+    secret for making these commitments.
     """
 
     @property

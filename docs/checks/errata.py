@@ -27,7 +27,7 @@ HOP = {i: {r: next(j for j in HEARS[i] if D[j][r] == D[i][r] - 1) for r in OTHER
 for me in range(N):
     HOP[me][me] = min(HEARS[me], key=lambda j, me=me: (D[j][me], j))
 ECHO = {i: D[HOP[i][i]][i] for i in range(N)}
-ONE = dict.fromkeys(ECHO, 1)  # the exponent as printed
+ONE = dict.fromkeys(ECHO, 1)  # the exponent of xi as printed in the thesis; ECHO is the corrected one
 
 # The optimum for private goods solves 2 theta_i x_i + sigma_i = lambda for all i, with sum x = c.
 A = -0.5 / THETA
@@ -39,7 +39,9 @@ MU = 2 * THETA * LEVEL + SIGMA
 
 
 def proxies(y: np.ndarray) -> np.ndarray:
-    """Return the equilibrium proxies q of thesis (4.44) and (4.55)."""
+    """Return the equilibrium proxies q, the agents' scaled copies of all demands y. See equations (4.44)
+    and (4.55) of the thesis.
+    """
     return np.array([[XI ** (1 if r == i else D[i][r]) * y[r] for r in range(N)] for i in range(N)])
 
 
@@ -54,7 +56,9 @@ def public_nash() -> np.ndarray:
 
 
 def decoded(i: int, q: np.ndarray, echo: dict[int, int]) -> tuple[float, float]:
-    """Decode agent i's own demand Z_i^i and the others' total S_i from its neighbours' proxies."""
+    """Recover agent i's own demand Z_i^i and the others' total demand S_i from the scaled copies of the
+    demands (proxies) that its neighbours send.
+    """
     s = sum(q[HOP[i][r]][r] / XI ** max(1, D[i][r] - 1) for r in OTHERS[i])
     return q[HOP[i][i]][i] / XI ** echo[i], s
 
@@ -69,7 +73,7 @@ def public_response(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
     """Return the public-goods best response y_i, which solves thesis (4.74b)."""
     z, s = decoded(i, q, echo)
     p = PUBLIC * ((N - 1) * z - s)
-    # (2 theta (y + s)/N + sigma - p)/N + delta xi^2 (z - y) = 0
+    # Solve for y: (2 theta (y + s)/N + sigma - p)/N + delta xi^2 (z - y) = 0.
     return float(
         ((2 * THETA[i] * s / N + SIGMA[i] - p) / N + PUBLIC * XI**2 * z)
         / (PUBLIC * XI**2 - 2 * THETA[i] / N**2)
@@ -168,7 +172,7 @@ def errata_of_the_summary_mechanism() -> None:
     printed, right = sum(a == b for a, b, _ in sets), sum(a | {i} == b for a, b, i in sets)
     say(f"E6 A = B on {printed} of {len(sets)} edges as printed, on {right} with i counted in A")
 
-    # The curvatures a_i = -1/v_i'' of thesis section 5.2, eta = 25.
+    # Sample each agent's a_i = -1/v_i'' as in section 5.2 of the thesis, with eta = 25.
     a = -0.5 / np.random.default_rng(0).uniform(-12.5, -0.02, 31)
     graphs = {"binary tree": nx.full_rary_tree(2, 31), "path": nx.path_graph(31), "star": nx.star_graph(30)}
     for name, graph in graphs.items():
@@ -210,8 +214,9 @@ def errata_of_the_proofs() -> None:
     def row(a: float) -> float:
         return s * abs(1 / (n - 1) - a / delta) + echo * a / delta
 
-    # The two sides of (4.67), subtracted and divided by delta, should equal (4.65) minus 1.
-    x = 1.5  # v'' = 2 theta is constant, v' = 2 theta x + sigma is not
+    # Check that two formulas of the thesis agree: the difference between the two sides of (4.67), divided by
+    # delta, should equal (4.65) minus 1.
+    x = 1.5  # the point at which to evaluate v' = 2 theta x + sigma; v'' = 2 theta is constant
     wrong = []
     for inverse in (-1 / (2 * THETA[i] * x + SIGMA[i]), -1 / (2 * THETA[i])):
         identity = (inverse * (echo - s) - delta / (n - 1) * (n - 1 - s)) / delta
@@ -254,7 +259,9 @@ def errata_of_the_proofs() -> None:
 
 
 def _complete(passed: np.ndarray, own: np.ndarray, n: int = 4) -> np.ndarray:
-    """Return the matrix of y_i(t+1) = passed sum of y_r(t) + own y_i(t-1), on a complete graph as xi -> 1."""
+    """Return the transition matrix of the best responses on a complete graph, in the limit xi -> 1. The
+    recurrence is ``y_i(t+1) = passed @ (sum of y_r(t) over r != i) + own @ y_i(t-1)``.
+    """
     k = len(passed)
     now = np.kron(np.ones((n, n)) - np.eye(n), passed)
     before = np.kron(np.eye(n), own)

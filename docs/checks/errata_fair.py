@@ -24,7 +24,9 @@ def worth(x: float, theta: float) -> float:
 
 
 def demand(price: float, theta: float, eps: float) -> float:
-    """Return the smallest amount at which (1 - 2 eps v) v' falls to the price."""
+    """Return a household's demand: the smallest amount at which (1 - 2 eps v) v' falls to the price, where
+    v is the household's valuation.
+    """
 
     def excess(x: float) -> float:
         return (1 - 2 * eps * worth(x, theta)) * (theta - x / 2) - price
@@ -65,8 +67,8 @@ def condition(eps: float, *, supplier: bool) -> float:
     """Return H of thesis (5.12): the smallest expected loss of total welfare caused by a misreport."""
 
     def together(m: int, true: float, report: int) -> float:
-        """Return true welfare if m others are high and an agent of type ``true`` reports high (1)
-        or low (0).
+        """Return the true welfare when m other agents have the high type, and an agent of type ``true``
+        reports the high type (``report`` = 1) or the low type (0).
         """
         high, low = shares(m + report, eps)
         own = high if report else low
@@ -82,7 +84,8 @@ def condition(eps: float, *, supplier: bool) -> float:
 
 
 def spreads(eps: float) -> tuple[float, float]:
-    """Return the range of the taxes' standard deviation with ten high types, over all optimal tax rules.
+    """Return the smallest and the largest standard deviation of the households' taxes under any optimal
+    tax rule, when ten households have the high type.
 
     The linear program minimises expected taxes >= 0 that cover the supply and are incentive compatible. Taxes
     may depend on the number of high types from 1 to 40. Larger numbers are very unlikely and count as 40.
@@ -108,7 +111,8 @@ def spreads(eps: float) -> tuple[float, float]:
     for sign in (1.0, -1.0):
         apart = np.zeros(2 * both)
         apart[at(10)], apart[both + at(10)] = 1.0, -1.0
-        # Minimise, then maximise, t_H - t_L >= 0 with ten high types, among the optimal solutions.
+        # Among the optimal tax rules, first minimise and then maximise the tax difference t_H - t_L when ten
+        # households have the high type. The difference must not be negative.
         bound = [[*rows, total, -apart], [*limits, best.fun * (1 + 1e-9), 0.0]]
         end = linprog(sign * apart, A_ub=bound[0], b_ub=bound[1], method="highs")
         found.append(sign * end.fun * np.sqrt(10 * (N - 10) / (N * (N - 1))))
@@ -127,8 +131,8 @@ def peak_price() -> tuple[float, float, float]:
 
 
 def room(eps: float, high: int) -> float:
-    """Return Delta of the linear example (50 agents, theta 1 or 0.75) if ``high`` others have the
-    high type.
+    """Return the thesis's quantity Delta for its linear example (50 agents, theta 1 or 0.75), when
+    ``high`` other agents have the high type. A negative value means that some agent gains by misreporting.
     """
 
     def linear(m: int) -> tuple[float, float]:

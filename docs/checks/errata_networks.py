@@ -60,7 +60,9 @@ def line(eta: float) -> dict[str, UnicastContract]:
 
 
 def e1() -> tuple[float, float]:
-    """Return the largest gain from inflating q2 at the multicast equilibrium: printed and corrected rule."""
+    """Return the most that an agent gains by inflating its quoted price q2 at the multicast equilibrium,
+    under the printed rule and under the corrected rule.
+    """
     gains = []
     for printed in (True, False):
         contracts = tree(printed)
@@ -94,7 +96,9 @@ def e2() -> tuple[float, float]:
 
 
 def e3() -> tuple[float, float]:
-    """Return the errors of -2 and of -2 zeta as the second derivative of -zeta (rho - r)^2, at zeta = 3."""
+    """Return the errors of two formulas for the second derivative of -zeta (rho - r)^2 at zeta = 3: the
+    printed -2 and the corrected -2 zeta.
+    """
     zeta, r, h = 3.0, 0.7, 1e-3
 
     def gain(rho: float) -> float:
@@ -142,7 +146,9 @@ def e4() -> tuple[float, float]:
 
 
 def e6() -> tuple[float, float]:
-    """Return an agent's tax when all demands and rho are 0: with r = c/0 as printed, and with r = 0."""
+    """Return an agent's tax when all demands and rho are 0, for two values of the factor r that scales
+    demands to the capacity c: the printed r = c/0, and the corrected r = 0.
+    """
     link, names = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
     contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in names}
     tables = {"l": dict.fromkeys(names, (0.0, 1.0, 0.0))}
@@ -170,7 +176,9 @@ def e9() -> tuple[float, float]:
 
 
 def e12() -> tuple[float, float]:
-    """Return the relative tax imbalance of balance "everywhere", for infeasible and feasible demands."""
+    """Return the relative tax imbalance under the setting ``balance="everywhere"``, first for infeasible
+    demands and then for feasible ones.
+    """
     from vicinal.mechanisms.network.contracts.linear import LinearContract
     from vicinal.mechanisms.network.contracts.rows import RowConstraint
 
@@ -188,7 +196,9 @@ def e12() -> tuple[float, float]:
 
 
 def e11() -> tuple[float, float]:
-    """Return the relative tax imbalance on the first of five rows, with A_kl and with A_lk in the refund."""
+    """Return the relative tax imbalance for the first of five linear constraints, when the refund uses the
+    printed coefficient A_kl and when it uses the corrected A_lk.
+    """
     from vicinal.mechanisms.network.contracts.balance import everywhere, powers
 
     rng = np.random.default_rng(0)
@@ -210,10 +220,13 @@ def e11() -> tuple[float, float]:
 
 
 def e13() -> tuple[float, float]:
-    """Return an equilibrium's error for a capped public good, and 0 if the contract rejects that problem."""
+    """Return two figures for a public good with a cap: the distance of an inefficient equilibrium from the
+    optimum, and the distance in vicinal, which is 0 if vicinal rejects the problem.
+    """
     from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 
-    # Two agents, v = x - x^2, so x* = 0.5 below the cap of 1; demands of 10 each, all prices 0, no taxes.
+    # Two agents have the valuation v = x - x^2, so the optimum x* = 0.5 lies below the cap of 1. In the
+    # equilibrium under test, each agent demands 10, all prices are 0, and there are no taxes.
     gains = []
     for mine in np.geomspace(0.01, 100.0, 200).tolist():
         x = min(1.0, 0.5 * (10.0 + mine))
@@ -222,7 +235,7 @@ def e13() -> tuple[float, float]:
     try:
         RowConstraint("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
     except ValueError:
-        return off, 0.0  # the row is rejected, so the inefficient equilibrium cannot occur
+        return off, 0.0  # the cap is rejected, so the inefficient equilibrium cannot occur
     return off, off
 
 

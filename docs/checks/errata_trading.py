@@ -25,7 +25,9 @@ SUPPLIES = {**{f"l{j}": 1.0 for j in range(1, 7)}, "l7": 2.0}
 
 
 def penalised() -> tuple[float, float]:
-    """Erratum T1: both published equilibrium conditions hold, yet an agent with amount 0 could get 1."""
+    """Erratum T1: return what an agent gets (0) and what it could get by deviating (1), for bids that meet
+    both published equilibrium conditions.
+    """
     post = Post({"l1": 1.0, "l2": 1.0, "l3": 1.0}, {"a1": ("l1", "l2"), "a2": ("l2", "l3")}, 0.0)
     bids = {"a1": {"l1": 1.0, "l2": None}, "a2": {"l2": None, "l3": 1.0}}
     return post.utilities(bids)["a1"], post.best(bids, "a1").amount
@@ -47,7 +49,9 @@ def unspent() -> tuple[float, float]:
 
 
 def tight() -> tuple[float, float]:
-    """Erratum T4: return a4's published amount at rho = 1, and its amount near that limit, at 0.99."""
+    """Erratum T4: return the amount that the paper gives agent a4 at rho = 1, and its optimal amount at
+    rho = 0.99.
+    """
     return 0.0, solve(FIVE, SUPPLIES, 0.99)[0]["a4"]
 
 

@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 LIMIT = 700
 FLOOR = 1e-6
-# Each row: the dynamics, the published rounds to 1e-2 / 1e-4 / 1e-6, and whether it was used in the fit.
+# Each row holds a price update rule, its published rounds to the errors 1e-2 / 1e-4 / 1e-6, and whether those
+# rounds were used to fit this instance.
 ROUNDS = (
     (Dynamics("padr"), "4/5/6", True),
     (Dynamics("fast"), "5/6/8", True),

@@ -1,4 +1,5 @@
-"""Measure the effect of the settlement on taxes, and how fast the duality gap halves.
+"""Measure how well the final message exchange (the settlement) balances the taxes, and how fast the
+duality gap halves.
 
     python docs/checks/network_end.py
 
@@ -37,7 +38,7 @@ from vicinal.runner.record import parquet as record
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("corn-5", "abilene-18", "nsfnet-24", "wireless-8", "microgrid-7", "multicast-9")
-# Balance settings that benchmarks/mechanisms.md uses in place of the scenario's own.
+# The values of `mechanism.balance` that benchmarks/mechanisms.md uses instead of a scenario's own value.
 BALANCE = {"wireless-8": "everywhere"}
 # Stop after LIMIT steps, or when the gap is below LEAST times the welfare and thus mostly rounding error.
 LEAST, LIMIT = 1e-9, 1000
@@ -55,7 +56,7 @@ def settled(name: str, folder: Path) -> str:
 
 
 def slowest(contracts: dict) -> int:
-    """Return the largest number of price moves that any halving of the duality gap took."""
+    """Return the largest number of price updates that were needed to halve the duality gap."""
     welfare = abs(solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).welfare)
     takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
     most, since, from_ = 0, 0, math.inf

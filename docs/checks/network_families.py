@@ -1,4 +1,5 @@
-"""Compare the planner with the independent solver Clarabel on random networks of each valuation family.
+"""Compare vicinal's central solver (the planner) with the independent solver Clarabel, on random networks
+of each valuation family.
 
     python docs/checks/network_families.py [COUNT [FIRST]]
 
@@ -21,7 +22,8 @@ from vicinal.mechanisms.network.contracts.valuations import FAMILIES
 from vicinal.mechanisms.network.judging import _convex
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 
-# Clarabel's welfare may be higher by this fraction, because it can slightly exceed a capacity.
+# The fraction by which Clarabel's welfare may exceed that of vicinal's central solver. This is allowed
+# because Clarabel's solution can slightly violate a capacity.
 MORE = 1e-8
 
 

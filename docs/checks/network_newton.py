@@ -1,4 +1,4 @@
-"""Count the Newton price moves needed to reach 1e-6 on random linear and multicast networks.
+"""Count the Newton price updates needed to reach an error of 1e-6 on random linear and multicast networks.
 
     python docs/checks/network_newton.py
 
@@ -40,7 +40,9 @@ def errors(contracts: dict, best: dict[str, float], rule: str, moves: int) -> li
 
 
 def main() -> None:
-    """Print the number of networks of each kind, the most moves, and the cases that did not converge."""
+    """Print, for each kind of network, the number of instances, the largest number of price updates, and
+    the cases that did not converge.
+    """
     for kind, seeds in (("linear", range(60)), ("multicast", range(120))):
         make = instances.random_linear if kind == "linear" else instances.random_multicast
         most, met, other, unsolved, left = 0, 0, 0, 0, []
@@ -57,7 +59,8 @@ def main() -> None:
                 fits = not checks.lonely(contracts, best, 1e-7)
             if not fits and kind == "multicast":
                 other += 1
-                continue  # without (A4), no prices lead to the optimum
+                # Unless every link serves two groups (assumption A4), no prices lead to the optimum.
+                continue
             found = errors(contracts, best, "newton", MOVES if fits else LONG)
             late = max((k + 1 for k, e in enumerate(found) if e >= TOLERANCE), default=0)
             if fits:

@@ -1,4 +1,4 @@
-"""Compare PADR, FAST-PADR and Newton prices on 45 random unicast networks.
+"""Compare three price update rules (PADR, FAST-PADR and Newton) on 45 random unicast networks.
 
     python docs/checks/network_random.py [SEED]
 
@@ -74,7 +74,9 @@ MODELS: tuple[Callable[[random.Random, int], list[list[str]]], ...] = (shortest_
 
 
 def network(rng: random.Random, model: Callable[[random.Random, int], list[list[str]]]) -> dict | None:
-    """Sample the contracts of a network; None if it has the wrong size or violates (A4)."""
+    """Sample a network and return its agents' contracts. Return None if it has the wrong size, or if some
+    link has fewer than two agents with a positive optimal share (assumption A4).
+    """
     routes = model(rng, rng.randint(*AGENTS))
     users: dict[str, list[int]] = {}
     for i, route in enumerate(routes):
@@ -97,7 +99,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
         contracts[name] = UnicastContract(name, family(w, s), [links[link] for link in route])
     try:
         best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
-    except NotSolved:  # with dependent links, the reference optimum is not accurate enough
+    except NotSolved:  # with linearly dependent links, the reference optimum is not accurate enough
         return None
     least = POSITIVE * max(best.values())
     enough = all(sum(best[i] > least for i in link.coefficients) >= 2 for link in links.values())

@@ -46,7 +46,9 @@ def error(step: Step, optimum: NetworkOptimum) -> float:
 
 
 def proved(step: Step, tolerance: float) -> bool:
-    """Return whether the step's duality gap proves the accuracy for every agent, by the agents' own test."""
+    """Return whether this iteration's duality gap proves that every agent's share is within ``tolerance``.
+    This applies the same test that the agents use.
+    """
     largest = max(share.allocation for share in step.shares.values())
     return all(c.holds(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())
 
@@ -55,8 +57,8 @@ def main() -> None:
     """Print the tables."""
     out = sys.stdout.write
     for name in SCENARIOS:
-        # Load with "newton", which adds the routes to the agents' inputs. The contracts are the same for all
-        # rules.
+        # Load the scenario with the price rule "newton", because that adds the routes to the agents' inputs.
+        # The same contracts then serve for all price rules.
         parts = load_scenario(f"network-{name}", ["mechanism.prices=newton"]).parts("rounds")
         owns = {i: own_of(part) for i, part in parts.items()}
         contracts = {i: own.contract for i, own in owns.items()}

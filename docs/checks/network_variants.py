@@ -1,4 +1,5 @@
-"""Compare FAST-PADR with alternative price updates, in matrix form, on unicast instances.
+"""Compare the default price update rule, FAST-PADR, with alternatives on unicast instances. All rules are
+implemented here in matrix form.
 
     python docs/checks/network_variants.py
 
@@ -65,7 +66,7 @@ class Links:
         self.busy = np.ones(n, bool)
 
     def announce(self, variant: str) -> np.ndarray:
-        """Return the prices z to quote in this round, including any momentum."""
+        """Return the prices z to which agents respond in this round: the current prices plus any momentum."""
         if variant == "padr":
             return self.price
         t, self.counter = self.counter, 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * self.counter**2))
@@ -122,7 +123,10 @@ class Newton:
         self.part, self.times, self.promised, self.kept = 0.05, 1.0, 0.0, None
 
     def next(self, rows: np.ndarray, value: float, facts: tuple[np.ndarray, ...]) -> np.ndarray:
-        """Return the next prices, given the dual value and ``facts`` = (z, excess, 1/|v''|, clipped)."""
+        """Return the next prices, given the value of the dual function. ``facts`` holds the current
+        prices, the links' excess demands, each agent's 1/|v''|, and a mask of the demands that are at a
+        bound.
+        """
         if self.kept is None or value <= self.kept[0] - 0.1 * self.promised:
             self.kept, self.part, self.times = (value, facts), max(0.05, 0.5 * self.part), 1.0
         elif self.part < 1.0:

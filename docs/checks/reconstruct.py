@@ -26,7 +26,9 @@ SPY = "a30"
 
 
 def main() -> None:
-    """Print the error of the reconstructed theta and sigma, for two ways of choosing parameters."""
+    """Print the error of the reconstructed utility coefficients theta and sigma, for two ways of choosing
+    the mechanism's parameters.
+    """
     for mode in ("tuned", "eta"):
         loaded = load_scenario("binary-tree-31", [f"mechanism.parameters={mode}"])
         parts = loaded.parts("run")

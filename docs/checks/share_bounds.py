@@ -51,7 +51,9 @@ def drawn(seed: int, mechanism: str) -> dict:
 
 
 def played(seed: int, mechanism: str) -> tuple[int, float, int]:
-    """Run a scenario, and return its rounds, its relative error, and the fewest interior shares of a good."""
+    """Run a scenario. Return its rounds, its relative error, and the smallest number of agents, over all
+    goods, whose optimal share lies strictly between floor and ceiling.
+    """
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "drawn.json"
         path.write_text(json.dumps(drawn(seed, mechanism)))

@@ -41,7 +41,9 @@ TOLERANCE = 1e-6
 
 
 def instance(topology: str, variant: str, share: float | None) -> dict[str, Any]:
-    """Return all agents' configurations. If given, ``share`` is one agent's fraction of the sum of -1/v''."""
+    """Return all agents' configurations. If ``share`` is given, choose the utilities v so that one agent
+    accounts for that fraction of the sum of -1/v'' over all agents.
+    """
     overrides = [
         f"topology={topology}",
         f"mechanism.variant={variant}",
@@ -62,7 +64,9 @@ def instance(topology: str, variant: str, share: float | None) -> dict[str, Any]
 
 
 def measure(parts: Mapping[str, Any]) -> tuple[int, int, int, int, float]:
-    """Return N, the tree's diameter, the rounds for messages and for allocations, and the largest weight."""
+    """Run the summary mechanism. Return the number of agents, the tree's diameter, the rounds until the
+    messages converge, the rounds until the allocations converge, and the largest weight of any agent.
+    """
     rules = next(iter(parts.values())).contract
     optimum = PrivateGoodsProblem(
         rules["capacities"], {i: build(p.utility) for i, p in parts.items()}

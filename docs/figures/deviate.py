@@ -66,7 +66,9 @@ def tried(
 
 
 def most(source: str, mechanism: str, agents: int) -> str:
-    """Describe the most profitable ``shift`` of agent a01 when the other agents adapt to it."""
+    """Describe agent a01's most profitable deviation under the strategy ``shift``, which adds a constant
+    to its value of every unit. The other agents adapt to the deviation.
+    """
     overrides = [f"topology.agents={agents}", "seed=1"]
     if mechanism == "private":
         overrides.append(f"environment.capacities=[{float(agents)}]")

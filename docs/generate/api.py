@@ -91,7 +91,9 @@ _PAGES = {
 
 
 def _statements(module: str) -> list[ast.stmt]:
-    """Parse a module. Its source is used because at run time it also offers the names of former versions."""
+    """Return the top-level statements in a module's source. The imported module is unsuitable, because it
+    also exposes names from earlier versions.
+    """
     return ast.parse(inspect.getsource(pkgutil.resolve_name(module))).body
 
 

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from mkdocs.structure.pages import Page
 
 GENERATED = {"reference/scenario.md": scenario_keys.page, "reference/commands.md": commands.page, **api.PAGES}
-# Matches an SVG image. Once inlined, it takes the colours of the light or dark theme.
+# Matches the <img> tag of an SVG image. Such images are inlined, so that they take the colours of the light
+# or dark theme.
 _DRAWING = re.compile(r'<img alt="([^"]*)" src="([^"]*\.svg)" ?/?>')
 
 

@@ -63,7 +63,9 @@ def _below(model: type[Section], prefix: str) -> Iterator[Table]:
             inside = plugins.sections(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
-        if model is Scenario and key == "utilities":  # a file is replaced by its rows before validation
+        # Add the model for a file of utilities. The field's type lacks it, because the file is replaced by
+        # its rows before validation.
+        if model is Scenario and key == "utilities":
             inside = (*inside, TableFile)
         if not inside or inside[0].__name__ == "Uniform":
             continue

@@ -1,4 +1,4 @@
-"""The vectorised form of the protocol ``voting``, for a process that holds all voters.
+"""A vectorised implementation of the protocol ``voting``, used when all voters run in one process.
 
 Messages, measurements and results are bit-identical to those of ``voting``. Sums of integers do not depend
 on their order, so the sum of a subtree is computed only if an observer reads the message that carries it.
@@ -39,13 +39,15 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> None:
-    """Declare the message size unbounded. A process that holds only some of the voters then runs them
-    individually.
+    """Return None to declare that the message size is unbounded. As a result, a process that hosts only
+    some of the voters runs them individually instead of vectorised.
     """
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a vote. If ``parts`` is not one whole connected network, each voter runs its own protocol."""
+    """Run a vote for all voters in ``parts`` at once. Fall back to running each voter's protocol
+    separately unless they form one whole connected network.
+    """
     hears = {i: parts[i].in_neighbours for i in sorted(parts)}
     trees = yield from one_by_one({i: tree_sum(i, ()) for i in hears}, hears)
     if any(trees[i].agents != len(parts) or not all(j in parts for j in near) for i, near in hears.items()):
@@ -90,7 +92,8 @@ class _Vote:
                     senders += self._levels[hops]
             says = MemberMessages(self._index, partial(self._message, step, measured))
             measure: _Measure = dict if measured is None else measured.copy
-            # The progress display reads the constants of step 0 from the messages.
+            # Pass no separate measurements in step 0, because the progress display reads that step's
+            # constants from the messages.
             yield BlockMessages("apex", says, senders, _measure=measure if step else None)
         return self._results()
 

@@ -21,9 +21,11 @@ if TYPE_CHECKING:
 
 # The number of (voter, alternative, round) entries in a batch. Arrays of this size fit the processor's cache.
 _BATCH = 1 << 15
-# The search for the bid that spends the budget ends when a step changes the bid by less than this fraction.
+# The tolerance of the search for a bid that exactly spends the budget. The search ends when a step changes
+# the bid by less than this fraction.
 _PRECISION = 1e-12
-# Later steps of the search bisect, so that it ends even if rounding errors dominate the charges.
+# The maximum number of Newton steps in the search for a bid. The search then switches to bisection, so that
+# it ends even if rounding errors dominate the charges.
 _NEWTON_STEPS = 12
 
 
@@ -38,7 +40,7 @@ def certify(
     *,
     revised: bool,
 ) -> Iterator[Certificate]:
-    """Yield each voter's certificate.
+    """Yield each voter's certificate, which bounds what the voter could have gained by deviating.
 
     Args:
         totals: (rounds, alternatives) the sums over all voters, in units of 1 / UNIT^2.
@@ -109,7 +111,7 @@ class _Menus:
             best[active], cost[active] = bid, spent
             low[active] = below = np.where(spent <= budget, bid, low[active])
             high[active] = above = np.where(spent <= budget, high[active], bid)
-            with np.errstate(all="ignore"):  # a step that is not finite fails the test below
+            with np.errstate(all="ignore"):  # an infinite or NaN Newton step is replaced by bisection below
                 newton = bid * np.exp(np.log(budget / spent) * spent / (bid * slope))
             usable = (below <= newton) & (newton <= above) & (spent > 0.01 * budget) & (steps < _NEWTON_STEPS)
             following = np.where(usable, newton, np.sqrt(below * above))

@@ -44,7 +44,7 @@ def parse_choices(
     header, body, _ = split_form(file, text, notes)
     body = pad_rows(header, body)
     if selected and any(header.count(name) != 1 for name in selected):
-        return None  # the reader of scores reports it
+        return None  # the parser of score tables reports the missing or duplicate column
     columns = {k: [row[k] for _, row in body] for k in range(len(header))}
     columns = {
         k: column
@@ -116,7 +116,8 @@ def _split_lists(
     file: str, name: str, column: Sequence[str], cells: str | None, notes: list[str]
 ) -> list[Ranking]:
     """Read the answers to one question: a single choice, ticked boxes, or a ranking such as "B;C;A;"."""
-    # A comma separates choices only if one of them also occurs in a different answer.
+    # A comma may be part of a choice's name. Treat commas as separators only if one of the resulting parts
+    # also occurs in a different answer.
     parts = Counter(part.strip() for cell in set(column) for part in set(cell.split(",")))
     commas = not any(";" in cell for cell in column) and max(parts.values()) > 1
     lists = [[*filter(None, map(str.strip, cell.split("," if commas else ";")))] for cell in column]
@@ -124,7 +125,8 @@ def _split_lists(
     if len(longest) < 2:
         notes.append(f"column {shown(name)} names each agent's only choice")
         return [[each] if each else [] for each in lists]
-    # Forms list ticked boxes in one order, so different orders of all choices are rankings.
+    # Online forms always list ticked boxes in the same order. If all answers hold the same choices but in
+    # different orders, they must therefore be rankings.
     reordered = (
         len({frozenset(each) for each in lists if each}) == 1 < len({(*each,) for each in lists if each})
     )

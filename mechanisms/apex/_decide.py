@@ -26,9 +26,9 @@ def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment = {"kind": "alternatives", "alternatives": list(found.names)}
-    # Run the bidding rounds one after another (lag 1). Overlapping them hides network latency, but these
-    # agents share one process. Here it would only raise their regret, by making them bid on older
-    # information.
+    # Run the bidding rounds one after another (lag 1). Overlapping rounds would hide network latency, but
+    # there is none, because all agents run in one process. Overlapping would only raise the agents' regret,
+    # by making them bid on older information.
     return _scenario(found.scores, environment, {"name": "apex-voting", "lag": 1})
 
 
@@ -47,7 +47,8 @@ def assign(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
         items.append(NOTHING)
         capacities.append(len(scores) if forbidden else missing)
     environment = {"kind": "items", "items": items, "capacities": capacities, **forbidden}
-    # With many items, adjacent ranks differ little in utility, so bids need longer to rise to their level.
+    # Double the rounds if there are more items than agents. With many items, adjacent ranks differ little in
+    # utility, so bids need longer to rise to their final level.
     rounds = 2 * _ROUNDS if len(found.names) > len(scores) else _ROUNDS
     return _scenario(scores, environment, {"name": "apex-allocation", "rule": "hold", "rounds": rounds})
 

@@ -51,7 +51,8 @@ def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
     in every round.
     """
     rounds, width = spec.mechanism.rounds, _width(size)
-    # All preferences travel in one message, in which a normalised score of at least 2^16 takes five bytes.
+    # The preferences of all agents are sent in one message. In it, each normalised score of 2^16 or more
+    # takes five bytes.
     scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)
     return Footprint(
         agent=9 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),

@@ -48,8 +48,8 @@ def restrict_items(
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
     permitted = np.zeros((len(places), len(places)), np.int64)
     permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
-    # Check that every agent can get a permitted item. An agent may be left without one if a maximum matching
-    # of agents to items is just as large without that agent.
+    # Check that every agent can get a permitted item. An agent fails this check if removing it does not
+    # shrink the maximum matching of agents to permitted items, because it could then be left without an item.
     losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"

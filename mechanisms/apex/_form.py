@@ -35,7 +35,9 @@ GRID = re.compile(r"(.*)\[(.+)\]")
 
 @dataclass(frozen=True, slots=True)
 class Voters:
-    """The name in each row ("" if the table has none), and the columns that it was taken from."""
+    """The voters' names, one per row, and the columns that they were read from. If the table has no names,
+    each name is "".
+    """
 
     names: list[str]
     columns: tuple[int, ...]
@@ -103,7 +105,8 @@ def find_voters(file: str, header: Sequence[str], body: Rows, answers: Sequence[
     names = [" ".join(cells[k] for k in columns).strip() for _, cells in body]
     if not columns:
         return Voters(names, ())
-    # Agent ids are case-sensitive, but "ann" after "Ann" is a second response of one person.
+    # When looking for duplicates, compare ids exactly but ignore case in people's names. "Ann" and "ann"
+    # count as two responses from one person.
     exact = _AGENT.fullmatch(header[columns[0]]) or IDENTIFIER.fullmatch(header[columns[0]])
     seen: dict[str, int] = {}
     for (line, _), name in zip(body, names, strict=True):
@@ -115,7 +118,9 @@ def find_voters(file: str, header: Sequence[str], body: Rows, answers: Sequence[
 
 
 def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]) -> tuple[int, ...]:
-    """Return the column that names the voters best, or those of first and last names, or none."""
+    """Return the indices of the columns that name the voters: the single most suitable column, or the two
+    columns of first and last names. Return an empty tuple if there is no such column.
+    """
     others = {k: [cells[k] for _, cells in body] for k in range(len(header)) if k not in answers}
     agent, first, last, name, identifier, email = (
         [k for k, cells in others.items() if any(cells) and pattern.fullmatch(header[k])]
@@ -123,7 +128,8 @@ def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]
     )
     if first and last and not agent and not name:
         return first[0], last[0]
-    # Microsoft Forms fills this column with "anonymous" if it does not record addresses.
+    # Use an email column only if it holds addresses. Microsoft Forms fills the column with "anonymous" if it
+    # does not record them.
     email = [k for k in email if all("@" in cell for cell in others[k])]
     distinct = [
         k
@@ -135,5 +141,5 @@ def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]
 
 
 def table_error(got: str, expected: str) -> Invalid:
-    """Return an error in the file of preferences."""
+    """Return an exception that describes a problem in the file of preferences."""
     return invalid("environment.file", got, expected)

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 
 class PackedRows(Sequence[Row]):
-    """A growing list of rows of non-negative integers. Each integer takes 8 bytes instead of a tuple's 40."""
+    """A growing list of rows of non-negative integers. Each integer takes 8 bytes, compared with 40 bytes
+    in a tuple.
+    """
 
     def __init__(self) -> None:
         self._rows: list[bytes] = []
@@ -27,7 +29,7 @@ class PackedRows(Sequence[Row]):
         return _unpack(self._rows[index])
 
     def append(self, row: Row | bytes) -> None:
-        """Add a row, given as integers or as an item of ``snapshot``."""
+        """Add a row, given as integers or as packed bytes in the format that ``snapshot`` returns."""
         self._rows.append(row if isinstance(row, bytes) else struct.pack(f"<{len(row)}Q", *row))
 
     def extend(self, rows: Iterable[Row | bytes]) -> None:

@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-# A point of a rating scale with its label, such as "5 - Love it" or "1 (poor)".
+# Matches a rating followed by its label, such as "5 - Love it" or "1 (poor)".
 _LABELLED = re.compile(r"(-?\d+)(?: [-\u2013] | ?[:=] ?| \()[^\W\d]\D*")
-# The scores of the marks in an approval table.
+# Maps each mark in an approval table, such as "x" or "yes", to its score.
 _MARKS = dict.fromkeys(("x", "yes", "y", "true", "\u2713", "\u2714"), "1") | dict.fromkeys(
     ("no", "n", "false", "-", ""), "0"
 )
@@ -100,8 +100,8 @@ def holds_marks(cells: Sequence[str]) -> bool:
 
 
 def _split(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
-    """Split CSV text into its header, data rows and cell separator. Only remarks may be missing at the end of
-    a row.
+    """Split CSV text into its header, data rows and cell separator. A row may be shorter than the header
+    only if the missing columns hold remarks.
     """
     header, body, separator = split_form(file, text, notes)
     while header and not header[-1]:
@@ -125,7 +125,7 @@ def _select(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
 def _detect(file: str, header: list[str], body: Rows) -> list[int]:
     """Return the indices of the score columns."""
     columns = {k: [cells[k] for _, cells in body] for k in range(len(header))}
-    # An unnamed first column is the index of a data frame.
+    # Skip a first column without a header, because it is the row index of an exported data frame.
     answers = {k: cells for k, cells in columns.items() if (k or header[k]) and is_answer(header[k], cells)}
     scored = [k for k, cells in answers.items() if holds_numbers(cells)]
     # In a table of numeric scores, a column of "Yes" is not a score. It may record consent, for example.
@@ -135,12 +135,14 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
         if (k in scored or not any(cells)) and (match := GRID.fullmatch(header[k])):
             grids.setdefault(match[1], []).append(k)
     grids = {question: grid for question, grid in grids.items() if len(set(grid) & set(scored)) > 1}
-    # Timestamps show that the table is a form's export. Elsewhere "Monday [am]" is just a name.
+    # Treat headers of the form "question [row]" as a grid question only if timestamps show that the table was
+    # exported from an online form. In other tables, a header such as "Monday [am]" is just a name.
     if grids and any(map(holds_dates, columns.values())):
         if len(grids) > 1:
             questions = listed([shown(question.strip()) for question in grids])
             raise table_error(f"{file}: got the questions {questions}", _SELECT)
-        # The other columns answer other questions, except a matching's score for staying alone.
+        # Keep the columns of the grid question and, for a matching, the score for staying unmatched
+        # ("alone"). The remaining columns answer unrelated questions.
         return sorted([*grids.popitem()[1], *(k for k in scored if fold(header[k]) == "alone")])
     for k in scored:
         if not header[k] or SUMMARY.fullmatch(header[k]):
@@ -151,7 +153,7 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
 
 
 def _convert_words(body: Rows, notes: list[str]) -> Rows:
-    """Replace marks of approval and labelled points of a scale by their numbers."""
+    """Replace approval marks such as "x", and labelled ratings such as "1 (poor)", by their scores."""
     if holds_marks([cell for _, cells in body for cell in cells]):
         notes.append("marks such as x or yes are read as 1, and the other cells as 0")
         return [(line, [_MARKS[cell.casefold()] for cell in cells]) for line, cells in body]

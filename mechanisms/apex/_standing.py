@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 
 class ScoresAdapter(StandingAdapter):
-    """An owner's input is its scores. The alternatives, items, sides and forbidden pairs are public."""
+    """The adapter for votes, allocations and matchings, in which each member's private input is its
+    scores. The alternatives, items, sides and forbidden pairs are public.
+    """
 
     private_keys = ("scores", "alone", "file", "common")
     input_keys: ClassVar[Mapping[str, str]] = {"environment.scores": "scores", "environment.alone": "alone"}
@@ -48,6 +50,6 @@ class ScoresAdapter(StandingAdapter):
 
 
 class OptimiserAdapter(CustomAdapter):
-    """A user's ``ApexMechanism``, whose sample is drawn anew for each decision."""
+    """The adapter for a user-defined ``ApexMechanism``. Each decision samples its outcome with a new seed."""
 
     lottery_rule = "draw"

@@ -1,4 +1,5 @@
-"""The bids and charges of all voters as arrays, bit-identical to ``TokenBudget`` and ``ballot.charge``.
+"""Compute the bids and charges of all voters with arrays. The results are bit-identical to those of the
+per-voter code in ``TokenBudget`` and ``ballot.charge``.
 
 Exponentials, logarithms, powers and sums go through ``math``, because NumPy's may differ in the last bit.
 """
@@ -47,7 +48,7 @@ class VoterArrays:
         self._spent, self._counted = np.zeros(len(rows)), 0
 
     def bid(self) -> None:
-        """Start the next round: compute every voter's bid, and the total."""
+        """Start the next round: compute every voter's bid, and the bid-weighted sum of their utilities."""
         t = len(self.totals)
         self.bids[t] = [budget.bid() for budget in self._budgets] or self._root_bids(t)
         self.totals.append(tuple((self.rows @ self.bids[t]).tolist()))
@@ -89,7 +90,8 @@ class VoterArrays:
             self._wanted = np.clip(self._wanted * np.clip(factor, 0.5, 2.0), LOWEST, terms.cap)
         remaining, pending = budget - self._spent, self.bids[self._counted : t] / UNIT
         risks, left = np.minimum(pending, pending * pending / (8.0 * beta)), remaining / lag
-        # Exact sums are slow. Take them only where the unsettled bids might limit this one.
+        # Correctly rounded sums are slow. Compute them only for voters whose earlier, not yet charged bids
+        # might limit this round's bid.
         tight = remaining - 1.001 * risks.sum(axis=0) < left
         left[tight] = np.minimum(remaining[tight] - sum_columns(risks[:, tight]), left[tight])
         left = np.maximum(left, 0.0)

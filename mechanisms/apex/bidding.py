@@ -161,7 +161,7 @@ class Pace(Bidder):
 
 
 class _Hold(Pace):
-    """A variant of ``Pace`` that does not raise a bid which already wins the agent's favourite.
+    """A variant of ``Pace`` that does not raise the bid while the agent gets its favourite outcome.
 
     Under ``Pace`` such a bid grows for as long as the favourite is cheap. Once the price exceeds the budget,
     the bid needs thousands of rounds to fall again, and the agent overspends meanwhile.

@@ -339,7 +339,7 @@ def told(alarm: Sequence[Any]) -> str:
 
 
 def checked(laws: Iterator[Check]) -> Iterator[Check]:
-    """Yield the given checks, followed by the standard checks that do not apply to APEX."""
+    """Yield the given checks. Then yield a "not applicable" entry for each standard check that APEX skips."""
     from vicinal.mechanisms.apex.mechanism import ApexMechanism
 
     yield from laws

@@ -198,9 +198,9 @@ class Voting(ApexMechanism):
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
-            # Agents divide bids by the budget, so a budget above 1 allows larger bids without overflow. A
-            # budget below 1 needs no stricter check here, because the agents then lower the maximum bid
-            # themselves if necessary.
+            # Agents divide their bids by the budget before summing them, so a budget above 1 allows larger
+            # bids without overflow. A budget below 1 needs no stricter check here, because the agents then
+            # lower the maximum bid themselves if necessary.
             most = max(most, most * spec.mechanism.budget)
         if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"

@@ -17,7 +17,7 @@ _EQUAL = 1e-12
 
 
 class AssignmentMenu:
-    """The items or partners an agent could have bought in each round, with the other bids fixed.
+    """The items or partners that an agent could have bought in each round, with the other bids fixed.
 
     Args:
         prices: (rounds, choices) the price of each choice in each round, in tokens.

@@ -106,11 +106,14 @@ def of_places(
 
 
 def _weights(record: Record, rounds: NDArray[np.int64]) -> NDArray[Any]:
-    """Estimate how many bidding rounds each recorded round represents: 1 unless the record was thinned."""
+    """Estimate how many bidding rounds each recorded round represents. This is 1 unless the record keeps
+    only a sample of the rounds.
+    """
     weights = np.ones(rounds.size)
     complete = 0 if record.thinned_from is None else int(np.searchsorted(rounds, record.thinned_from))
     if complete > 2:
-        # Bidding rounds are several message rounds apart. Measure that spacing after the slower warm-up.
+        # Consecutive bidding rounds are several message rounds apart. Measure that spacing in the second half
+        # of the fully recorded rounds, because it is larger during the warm-up.
         weights[complete:] = (
             np.diff(rounds[complete - 1 :]) / np.diff(rounds[complete // 2 : complete]).mean()
         )

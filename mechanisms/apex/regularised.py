@@ -95,7 +95,7 @@ def _draw(
 
 
 class RegularisedMenu(SmoothVotingMenu):
-    """The lotteries an agent could have bought in the given rounds, with the other bids fixed.
+    """The lotteries that an agent could have bought in the given rounds, with the other bids fixed.
 
     Args:
         bids: for each round, the bids of all agents by ascending id.

@@ -138,8 +138,9 @@ def decompose(chances: Any, number: float) -> list[int]:
     left, reached, n = np.array(chances, float), 0.0, len(chances)
     column = np.arange(n)
     for _ in range(n * n):
-        # Choose the next assignment of the Birkhoff decomposition. Ideally it would maximise the smallest of
-        # its remaining probabilities; maximising their product is good enough.
+        # Choose the next assignment of the Birkhoff decomposition. The ideal choice maximises the smallest
+        # remaining probability among its (agent, item) pairs, but maximising the product of those
+        # probabilities is good enough.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = assign(weights - weights.min()).column
         part = float(left[np.arange(n), column].min())

@@ -23,8 +23,8 @@ ROUNDING = 1e-9
 
 @contextmanager
 def locate_errors(agent: str, step: str, hint: str = "") -> Iterator[None]:
-    """Re-raise any error from the user's code with the agent's id, ``step``, which describes its task, and a
-    ``hint`` at a possible cause.
+    """Re-raise any error from the user's code with added context: the agent's id, what it was doing
+    (``step``), and a possible cause (``hint``).
     """
     try:
         yield

@@ -69,7 +69,7 @@ class Budgeting(ApexMechanism[list[float]]):
         return scores.min(), scores.max()
 
     def principal(self, outcome: Vector) -> float:
-        """Return the council's utility of the unspent funds."""
+        """Return the utility that the owner of the budget (the council) gets from the unspent funds."""
         return self.thrift * (1.0 - float(outcome @ self.costs) / self.funds)
 
     def optimise(self, objective: ApexObjective[list[float]]) -> Vector:

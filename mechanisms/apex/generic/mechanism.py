@@ -130,8 +130,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         terms = BiddingRules(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
-        # To prevent overspending, the token account needs the most that a bid can cost. Here that is the bid
-        # itself, so pass `float` as the identity function.
+        # To prevent overspending, the token account needs a function that gives a bid's largest possible
+        # charge. Here that charge equals the bid, so pass `float` as the identity function.
         account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
@@ -192,7 +192,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         return attainable, bound
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """Return the largest certificate, and the limits on spending and gains that ``checks`` applies."""
+        """Return the largest bound on any agent's gain from deviating, and the limits on spending and
+        gains that ``checks`` applies.
+        """
         rules = run.game.rules
         limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))
         return {

@@ -80,8 +80,9 @@ def _newton(
     utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: Places
 ) -> Equilibrium | None:
     n, (row, column) = len(bids), np.nonzero(taken)
-    # Mark the agents whose budget constraint binds: they must spend their whole income of 1. The exception is
-    # an agent that gets only its favourite items, because it may pay less even with a higher bid.
+    # Mark the agents whose budget constraint binds: they must spend their whole income of 1. This holds for
+    # all agents except those that get only their favourite items, which may spend less than 1 even with a
+    # higher bid.
     paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
     places = len(row)
     at = np.arange(places)
