@@ -156,6 +156,6 @@ def _code_page(path: str) -> str:
 
 
 def _summary(module: Path) -> str:
-    """Return the first line of a module's docstring, escaped for a table cell."""
+    """Return the first paragraph of a module's docstring, escaped for a table cell."""
     doc = ast.get_docstring(ast.parse(module.read_text("utf-8"))) or ""
-    return doc.partition("\n")[0].replace("|", "\\|")
+    return " ".join(doc.partition("\n\n")[0].split()).replace("|", "\\|")
