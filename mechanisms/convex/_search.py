@@ -55,8 +55,8 @@ class Limits:
         return np.asarray(price * np.where(price > 0, self.upper, np.where(price < 0, self.lower, 0.0)))
 
     def clip_prices(self, price: Array) -> Array:
-        """Return the prices with invalid signs replaced by 0. A price may be positive only if its limit has
-        an upper bound, and negative only if its limit has a lower bound.
+        """Return the prices with invalid signs replaced by 0. A price may be positive only if its
+        constraint has an upper bound, and negative only if the constraint has a lower bound.
         """
         return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
 

@@ -199,7 +199,9 @@ class _TreeRows(Rows):
         self._added += self._added >= np.repeat(back, terms)
 
     def accepts(self, k: int) -> Accepts:
-        """Return a validator that rejects everything, because there are no agents outside the group."""
+        """Return a validator for messages from agents in other processes. It rejects every message,
+        because this process runs all agents.
+        """
         return lambda body, src: False
 
 

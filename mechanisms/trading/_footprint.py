@@ -25,8 +25,8 @@ def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
 
 
 def _count_needs(spec: Scenario, size: ProblemSize) -> tuple[int, int, int]:
-    """Return three counts: the links in use, the links needed per agent summed over all agents, and the
-    sum of the squares of those per-agent numbers.
+    """Return the number of links in use, ``sum(n_i)`` and ``sum(n_i**2)``, where ``n_i`` is the number of
+    links that agent i needs.
     """
     if not size.private and (draw := spec.environment.draw) is not None:
         needs = draw.agents * draw.each[0]

@@ -130,7 +130,8 @@ class Progress:
         return True
 
     def decide(self, path: float, drift: float, size: float) -> None:
-        """Decide whether the iteration is still making progress, and set ``stalled`` if it repeatedly is not.
+        """Decide whether the iteration is still making progress, and set ``stalled`` after several checks
+        without progress.
         The arguments describe the iterates in the last observation interval: distance travelled, net
         displacement and magnitude. Each is the maximum over all agents.
         """

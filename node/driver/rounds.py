@@ -48,7 +48,8 @@ class RoundSynchroniser(Synchroniser):
         # This field maps each neighbour to the time at which it was asked to retransmit, or to NaN if it was
         # asked more than once. Both this field and `_overdue` are reset in every round.
         self._asked: dict[AgentId, float] = {}
-        self._overdue: set[AgentId] = set()  # neighbours known to have sent this round's message
+        # Neighbours whose message for this round was sent but has not arrived.
+        self._overdue: set[AgentId] = set()
 
     @property
     def deadline(self) -> float:

@@ -42,7 +42,7 @@ needs_clients = pytest.mark.skipif(not shutil.which("mosquitto_sub"), reason="ne
 
 def confirmed(**expected):
     """Return a predicate that tests whether a decision, given as JSON data, is confirmed and has the
-    expected values. The values may differ by one rounding unit of shares (0.001).
+    expected values. The values may differ by 0.001, the precision to which shares are rounded.
     """
     return lambda decision: (
         decision["status"] == "confirmed"

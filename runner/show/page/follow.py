@@ -335,8 +335,8 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-            # In a multi-stage game the page shows one stage at a time, so use the last stage as the final
-            # value.
+            # In a multi-stage game the page shows one stage at a time, so report the quantity's value in the
+            # last stage.
             if quantity.each == "stage" and own:
                 columns.setdefault(agent, {})[quantity.name] = own[-1]
                 continue
