@@ -20,7 +20,8 @@ def extract_outcome(decision: Decision) -> dict[str, float]:
     """
     if decision.status != "confirmed":
         return {}
-    result, found = decision.result or {}, {}
+    result = decision.result or {}
+    found: dict[str, float] = {}
     labels = list(map(str, result.get("allocation_names") or ()))
     for key in ("allocation" if "allocation" in result else "value", PRICE):
         value = result.get(key)

@@ -132,7 +132,7 @@ class _StudyPlot:
         """Mark the time intervals whose decision was not confirmed by every member. Then label the time
         axis and add the legend.
         """
-        edges, (missed,) = self._merge_steps(1.0 - self._history.confirmed.all(axis=1))
+        edges, (missed,) = self._merge_steps(np.where(self._history.confirmed.all(axis=1), 0.0, 1.0))
         for axes in panels if missed.any() else ():
             spans = [(edges[k], edges[k + 1] - edges[k]) for k in np.flatnonzero(missed)]
             self._legend["not confirmed by all"] = axes.broken_barh(
