@@ -215,8 +215,8 @@ def _list_keys(adapter: StandingAdapter) -> set[str] | None:
 
 
 def _create_empty_pool(network: NetworkFile, member: str) -> OwnerPool:
-    """Return an ``OwnerPool`` with an empty private input, for a member that has no rows in the table. An
-    empty input is valid for a member that is a relay or a network link.
+    """Give an empty private input to a member that has no rows in the table, and return its ``OwnerPool``.
+    Some members need no input, such as those that only relay messages or represent a network link.
     """
     with contextlib.suppress(ScenarioError):
         return network.pool(member)

@@ -57,7 +57,8 @@ def read_options(path: str | Path, options: Mapping[str, Any]) -> tuple[TableFil
     """Validate the options of a table. Raise ``Invalid`` for an unknown key or a wrong value."""
     fields = TableFile.model_fields | TimeOptions.model_fields
     check_keys(options, (), [key for key in fields if key != "file"], within=KEY)
-    # The command line reads 2027-01-05 as a date and 2027 as a number, but these options are text.
+    # Convert the options back to strings, because the command line parses a value such as 2027-01-05 as a
+    # date and 2027 as a number.
     given = {key: x if key in ("columns", "day_first") else str(x) for key, x in options.items()}
     timing = {key: given.pop(key) for key in TimeOptions.model_fields if key in given}
     try:

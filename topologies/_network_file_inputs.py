@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 _Keys = tuple[str | int, ...]
 _DEEPEST = 16
-# Products and quotients of several numbers in this range stay finite.
+# The allowed magnitudes of input numbers. Within this range, multiplying or dividing several of them cannot
+# overflow.
 _SMALLEST, _LARGEST = 1e-30, 1e30
 _MOST_PROBLEMS = 3
 _FAMILIES = {

@@ -103,7 +103,7 @@ def describe_default_draw(
     try:
         others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
         drawn = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
-    except Invalid:  # Changing only the seed made the values invalid, so they must be random.
+    except Invalid:  # The values are invalid with another seed, so they depend on the seed and are random.
         drawn = True
     return [notice] if drawn else []
 

@@ -65,7 +65,9 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     else:
         size = spec.topology._count() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
     environment = plugins.environment(spec.environment.kind)
-    if is_bundled(type(environment)):  # the inherited count may be wrong for a user's subclass
+    # Use only the size estimates of built-in environments. A user's subclass may inherit an estimate that is
+    # wrong for it.
+    if is_bundled(type(environment)):
         size = environment._count(spec, size)
     needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
     if (screen := _screen.get()[0]) is not None:
@@ -93,7 +95,7 @@ def is_bundled(definition: object) -> bool:
 
 
 def lower_estimate(estimate: int) -> int:
-    """Scale a memory estimate down to a lower bound. No measured run has needed less than this bound."""
+    """Return half of a memory estimate, for use as a lower bound. No measured run has needed less."""
     return estimate // 2
 
 
@@ -119,7 +121,9 @@ def measure_size(graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> Prob
 
 
 def _count_numbers(value: Any, known: dict[int, int]) -> int:
-    """Count the numbers in JSON data. ``known`` holds the counts of containers that occur repeatedly."""
+    """Count the numbers in JSON data. ``known`` caches the count of each list or dict by its ``id``,
+    because the same object may occur many times.
+    """
     if not isinstance(value, _CONTAINERS):
         return isinstance(value, _NUMBERS)
     if not isinstance(value, dict) and (not value or isinstance(value[0], float)):

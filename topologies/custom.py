@@ -149,8 +149,9 @@ def _require_same(key: str, name: str, what: str, used: str | Path | None, own: 
 
 
 def _register(names: Sequence[str], bundle: Bundle) -> list[str]:
-    """Remember the user's code and data files of a scenario, to detect later edits. Return a notice for each
-    data file that the code mentions but the scenario's ``include`` list lacks.
+    """Record the state of the user's code and data files, so that later edits can be detected. Return a
+    notice for each data file that is mentioned in the code but missing from the scenario's ``include``
+    list.
     """
     if _skipped.get() is not None:
         return []

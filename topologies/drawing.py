@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.layout import Places
 
-MOST_DRAWN = 60  # Graphs with more agents are unreadable in a terminal, so they are summarised.
-# The exact diameter is shown for trees and for graphs with at most this many agents. Other graphs get a lower
-# bound.
+MOST_DRAWN = 60  # A graph with more agents than this is summarised, as its drawing would be unreadable.
+# The exact diameter is shown for trees and for graphs with at most MOST_EXACT agents. For other graphs, a
+# lower bound is shown.
 MOST_EXACT = 500
 DENSE = 6.0  # the mean degree above which drawn edges hide each other
 MOST_DENSE = 12  # dense graphs with more agents are shown as an adjacency matrix

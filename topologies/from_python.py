@@ -92,8 +92,8 @@ def load(
                 amounts = {link_ids[str(name)]: x for name, x in _amounts(capacities).items()}
                 shared = kind.shared(amounts, list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
-                # Reject the `capacities` argument if it would overwrite more than amounts. Some [environment]
-                # keys also say which agents use each resource.
+                # Some [environment] keys give both a resource's capacity and the agents that use it. Reject
+                # the `capacities` argument if it would overwrite such a key.
                 expected = f"overrides of single amounts in environment.{own[0]}"
                 raise Invalid(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
@@ -157,8 +157,8 @@ def _convert(source: Any, notes: list[str]) -> Any:
         graph, directed = build_graph(GraphFile(file=str(source)), 0, Path())
         notes += graph.graph["notes"]
         labels = graph.graph["labels"]
-        # Give the nodes their original names from the graph file. Agent ids are derived from node names, so
-        # do this only if the ids stay the same.
+        # Restore the node names from the graph file. Agent ids are later derived from the node names, so skip
+        # this step if it would change any id.
         if list(agent_ids(labels.get(i, i) for i in graph).values()) == list(graph):
             graph = nx.relabel_nodes(graph, labels)
         return graph if directed else nx.Graph(graph)

@@ -50,7 +50,8 @@ class GraphGenerator(Section):
         raise NotImplementedError
 
     def _count(self) -> ProblemSize:
-        """Return lower bounds on the graph's size without generating it: by default, the size of a tree.
+        """Return lower bounds on the graph's size without generating it. By default, assume that the graph
+        has only as many edges as a tree.
 
         Raises:
             Invalid: if the parameters contradict each other, or give too many edges.

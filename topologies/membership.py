@@ -71,7 +71,7 @@ def _problems(
         expected = f"no leave or permanent crash, because mechanism.name = {shown(spec.mechanism.name)}"
         yield Problem("faults.event", f"{next(iter(leaving))} is removed permanently", expected)
     if goes_on and "silence" not in can:
-        # This mechanism cannot continue without an unresponsive agent. The agent may be merely disconnected,
+        # This mechanism must wait for an unresponsive agent, because that agent may be merely disconnected
         # and still be using its allocation.
         instead = "; agents may leave permanently" if "leave" in can else ""
         yield Problem(

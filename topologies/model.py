@@ -189,7 +189,7 @@ class Learning(Section):
 
 
 # The default number of seconds between two updates (ticks) of an agent in asynchronous mode. At this rate, 31
-# agent processes use a quarter of two cores.
+# agent processes use 25 % of the CPU time of a two-core machine.
 TICK = 0.02
 
 

@@ -183,8 +183,8 @@ class LoadedScenario:
         return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
 
     def _why_indivisible(self) -> str | None:
-        """Explain why this scenario's capacity cannot scale with the agents that are present, or return None
-        if it can.
+        """Return the reason why the capacity cannot be scaled in proportion to the number of agents
+        present. Return None if this scenario allows such scaling.
 
         The setting ``recovery.capacity = "members"`` requests this scaling.
         """
@@ -222,8 +222,8 @@ class LoadedScenario:
 
     @property
     def _thins_record(self) -> bool:
-        """Whether a long run keeps the measurements of fewer rounds. By default it does, unless the
-        scenario sets ``record.every``.
+        """Whether a long run records measurements for only some of its rounds. This is the default, unless
+        the scenario sets ``record.every``.
         """
         record = self.spec.record
         if record.thin is not None:
@@ -247,8 +247,8 @@ class LoadedScenario:
             # version's runs.
             del plain["defaults"]
         if self._thins_record:
-            # The resolved scenario always sets record.every, which would otherwise turn off record.thin on
-            # reloading.
+            # Set record.thin explicitly. It defaults to false if a scenario sets record.every, and the
+            # resolved scenario always does, so reloading would otherwise turn it off.
             plain["record"]["thin"] = True
         if spec.record.agents == Record().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does

@@ -16,8 +16,8 @@ _MARKS = (
 
 # The letters of Western European languages that ASCII lacks.
 _WESTERN = "À-ÏÑ-ÖØ-Üßà-ïñ-öø-üœ"
-# Signs that text decoded as cp1252 was in another code page: an unusual character, a run of accented letters
-# (Cyrillic or Greek), or a symbol that begins or continues a word (Polish Ł and ł).
+# This pattern detects text that was wrongly decoded as cp1252. It matches an unusual character, three
+# accented letters in a row (misread Cyrillic or Greek), or £ or ³ before a letter (misread Polish Ł and ł).
 _NOT_WESTERN = re.compile(rf"[^\t\n\r -~{_WESTERN}\xa0€£°µ²³±×·–—‘’“”„…]|[{_WESTERN}]{{3}}|[£³][^\W\d]")
 
 

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 Specs = dict[str, dict[str, Any]]
 
-# Random utilities have curvatures between 1/eta and eta. This eta applies if the scenario sets none. It comes
-# from the simulations in Sinha's thesis.
+# The default value of eta, taken from the simulations in Sinha's thesis. Randomly sampled utilities have
+# curvatures between 1/eta and eta.
 _THESIS_ETA = 25.0
 
 

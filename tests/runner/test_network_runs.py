@@ -27,13 +27,13 @@ def test_a_virtual_run_keeps_its_promise_and_reports_errors_and_regrets(tmp_path
     assert result.proved
     assert result.overshoot == 0.0
     assert result.worst_payoff >= 0.0
-    # The error and the regret are available for each step, and both decrease.
+    # The result has the allocation error and the regret of each iteration. Both must decrease over the run.
     assert len(result.errors) > 3
     assert result.errors[0] > 10 * result.errors[max(result.errors)]
     first, last = result.regrets[min(result.regrets)], result.regrets[max(result.regrets)]
     assert first > 100 * last
-    # The recorded errors end at the iteration that produced the outcome. The agents agreed to stop two
-    # iterations later.
+    # The errors are reported up to the iteration that produced the outcome. The run has two more iterations,
+    # because the agents agree to stop only after that delay.
     assert list(result.errors) == list(range(result.steps - 2))
     assert result.errors[result.steps - 3] == result.allocation_error
     written = json.loads((tmp_path / "run" / "result.json").read_text())
@@ -149,8 +149,8 @@ def test_processes_over_a_broker_come_to_the_bits_of_the_virtual_run(tmp_path):
 
 
 def test_an_exact_result_that_rounding_keeps_from_being_proved_is_no_broken_promise(tmp_path):
-    # Rounding keeps agents b and d from proving that their shares are accurate. Each gets half of link m,
-    # where its utility is so flat that nearby shares have the same float64 value.
+    # Agents b and d each get half of link m. Their utilities are so flat there that nearby shares give the
+    # same utility in float64. The two agents therefore cannot prove that their shares are accurate.
     path = tmp_path / "flat.toml"
     path.write_text(
         """

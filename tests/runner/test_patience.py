@@ -12,7 +12,7 @@ def test_an_hour_in_which_the_process_was_stopped_does_not_count(monkeypatch):
     now += 3600.0
     assert not patience.is_over(100.0)
     now += 1.0
-    assert not patience.is_over(now)  # the pending progress reports have now been read
+    assert not patience.is_over(now)  # reports queued during the pause now show recent progress
     looks = 0
     since = now
     while not patience.is_over(since):

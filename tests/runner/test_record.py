@@ -223,7 +223,7 @@ def test_a_record_keeps_every_epoch_and_shows_the_last_one(tmp_path: Path):
     writer.append(batch("a", [0, 1, 2]))
     writer.append(replace(batch("a", [0, 1], offset=5.0), epoch=1))
     writer.append(replace(batch("b", [0, 1]), epoch=1))
-    writer.append(batch("b", [0, 1, 2]))  # late measurements from before the restart (epoch 0)
+    writer.append(batch("b", [0, 1, 2]))  # measurements from before the restart (epoch 0) arrive late
     writer.flush()
     for _ in range(2):
         got = read(tmp_path)

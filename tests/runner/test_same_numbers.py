@@ -84,8 +84,8 @@ def test_all_commands_agree(mechanism, tmp_path):
 
     if loaded.family.deviations is not None:
         honest, _ = honestly(ExperimentSetup.of(loaded), ())
-        # For network mechanisms, compare welfare only within the run's tolerance, because `vicinal deviate`
-        # uses a stricter stopping rule for them.
+        # `vicinal deviate` runs network mechanisms with a stricter stopping rule than a normal run uses. The
+        # two welfare values therefore agree only within the normal run's tolerance.
         if "steps" in result.numbers:
             assert honest.unit == "steps"
             assert honest.welfare == pytest.approx(welfare, rel=result.tolerance)

@@ -1,4 +1,6 @@
-"""Test that the names of flows, links and partners reach the outcome, and that defaults are announced."""
+"""Test that a run's outcome shows the user's names for flows, links and matched partners. Also test that
+the user is told when valuations are drawn at random by default.
+"""
 
 import networkx as nx
 import pytest
@@ -40,7 +42,8 @@ def test_flows_with_one_route_keep_their_names(folder):
     result = run("s.toml")
     names = [row[0] for row in format_outcome(result, None).rows]
     assert names == ["backup: a to b", "video: a to b", "voice: b to a"]
-    # The names must survive a rerun, although the stored scenario has only agent labels and no flows.
+    # A rerun of the stored scenario must show the same names. That scenario no longer lists the flows, and
+    # keeps their names only as labels of agents.
     again = run(f"{result.run_dir}/resolved.json")
     assert [row[0] for row in format_outcome(again, None).rows][:2] == names[:2]
 

@@ -41,7 +41,8 @@ def first_failure(driver, first=0, free=False):
 
 
 @pytest.mark.parametrize(
-    # The search for a failing seed starts at `first`, which is chosen to keep the search short.
+    # The test tries consecutive seeds, starting at `first`, until one exposes the bug. The values of `first`
+    # are chosen so that few seeds are needed.
     ("driver", "first", "said"),
     [
         (bugs.OneRound, 13, "liveness: "),
@@ -68,8 +69,8 @@ def test_a_mistake_that_matters_in_one_round_only_fails_where_every_round_has_lo
     case = next(small_cases(first))
     names = sorted(case.instance.parts)
     # Set up the faults that expose each faulty agent class. ``ForgetsPrevious`` needs repeated crashes, each
-    # right after a snapshot. ``GivesUp`` needs finished agents to exit, so that they cannot retransmit a lost
-    # goodbye message.
+    # right after a snapshot. ``GivesUp`` fails only if agents exit when they finish, because they then cannot
+    # retransmit a lost goodbye message.
     crashes = [
         Crash(kind="crash", at=0.3 + every * k, agents=(names[k % len(names)],), down=0.01)
         for k in range(40 if every else 0)

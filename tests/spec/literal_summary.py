@@ -114,8 +114,8 @@ class Summary:
         return self.demand(self.A(m), m[2]), self.B(m), m[0].copy()
 
     def nash_of(self, y: Array) -> Profile:
-        """Return all agents' messages when they demand ``y`` and forward each other's demands and their sums
-        accurately.
+        """Return the message profile in which the agents demand ``y``, and all forwarded demands and sums
+        of demands are exact.
         """
         return y, np.array([y[behind].sum(axis=0) for behind in self.tree.behind]), y.copy()
 

@@ -45,15 +45,15 @@ class Table:
 
     @property
     def echo(self) -> Array:
-        """For each agent, how many times its demand is multiplied by the damping factor before a neighbour
-        echoes it back. The agent undoes this damping to recover the demand.
+        """For each agent, the exponent g in xi^g, where xi is the damping factor. A neighbour sends the
+        agent's own demand back to it scaled by xi^g, and the agent divides by xi^g to recover the demand.
         """
         return np.ones(self.net.size) if self.printed else self.net.g
 
     @cached_property
     def _powers(self) -> tuple[Array, Array]:
-        """The total damping of each demand on its way to each agent. Every agent that forwards a demand
-        multiplies it by the damping factor xi.
+        """The factors by which demands have been scaled when they reach each agent. They are powers of the
+        damping factor xi, because a demand is multiplied by xi each time it is forwarded.
 
         The first array, xi^e(i,r) of shape (N, N, 1), is for the other agents' demands. The second, xi^g_i of
         shape (N, 1), is for an agent's own.
@@ -69,8 +69,9 @@ class Table:
         return rng.normal(0, size, Y.shape), rng.normal(0, size, Q.shape)
 
     def said_by(self, i: int) -> list[Cell]:
-        """Return where the parts of agent i's message are stored in the arrays of all agents' messages. Its
-        demand comes first, then its copy of each agent's demand.
+        """Return the positions of agent i's message within the arrays that hold all messages. The first
+        position is that of the agent's own demand, and the others are those of its copies of every agent's
+        demand.
         """
         return [(0, (i,)), *((1, (i, r)) for r in range(self.net.size))]
 

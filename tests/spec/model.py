@@ -54,15 +54,17 @@ class Net:
                     self.hop[i, i] = min(self.near[i], key=lambda j, i=i: (self.d[j, i], j))
                 else:
                     self.hop[i, r] = min(j for j in self.near[i] if self.d[j, r] == self.d[i, r] - 1)
-        # A demand is multiplied by a damping factor each time it is forwarded. e[i, r] counts these
-        # multiplications from agent r to agent i, and g[i] counts them for i's own demand echoed back to i.
+        # A demand is multiplied by a damping factor each time it is forwarded. e[i, r] is the number of
+        # multiplications on the way from agent r to agent i. g[i] is the number for agent i's own demand,
+        # which a neighbour sends back to i.
         self.g = np.array([self.d[self.hop[i, i], i] for i in range(n)])
         self.e = np.maximum(1, self.d - 1)
         self.diameter = int(self.d.max())
 
 
 class Tree:
-    """A spanning tree along which agents send sums of demands, with the array indices of those sums.
+    """A spanning tree along which agents send sums of demands. It also gives each directed edge an index
+    into the array that stores those sums.
 
     Each agent i has one neighbour phi(i) that sends i's demand back to it.
 
@@ -81,8 +83,8 @@ class Tree:
         self.at = index
         self.tail = np.array([i for i, _ in self.edges])  # The agent i of each edge (i, j).
         self.head = np.array([j for _, j in self.edges])  # The neighbour j of each edge (i, j).
-        # The total demand beyond an edge (i, j) includes the totals beyond j's other edges (j, k). List these
-        # pairs of edges, so that the totals can be added up.
+        # Each edge (i, j) carries the total demand on j's side of the tree. That total includes the totals of
+        # j's other edges (j, k), so list all pairs of edges (i, j) and (j, k) for the summation.
         pairs = [(index[i, j], index[j, k]) for i, j in self.edges for k in self.near[j] if k != i]
         self.into = np.array([a for a, _ in pairs], dtype=int)
         self.out_of = np.array([b for _, b in pairs], dtype=int)
@@ -99,7 +101,7 @@ class Tree:
 
     @cached_property
     def behind(self) -> list[list[int]]:
-        """For every edge (i, j), the agents that i reaches through j."""
+        """For every tree edge (i, j), the agents on j's side of that edge, including j."""
         result = []
         for i, j in self.edges:
             seen, stack = {i, j}, [j]
@@ -221,7 +223,7 @@ def rotated(n: int, goods: int, low: float, high: float, seed: int) -> Quadratic
     return Quadratics((H + H.transpose(0, 2, 1)) / 2, rng.uniform(10, 20, (n, goods)))
 
 
-# Central optima, by their first order conditions ---------------------------------------------------------
+# Optimal allocations, computed from the first-order conditions -------------------------------------------
 
 
 def private_optimum(v: Utilities, c: Array) -> tuple[Array, Array]:

@@ -74,7 +74,8 @@ def test_without_delay_and_loss_a_tick_is_a_round(name):
 
 @pytest.mark.parametrize("name", ["private", "public", "anchored private", "anchored public"])
 def test_a_storm_costs_about_ten_ticks_a_round(name):
-    """Test that asynchronous play under faults needs about ten ticks per round of synchronous play.
+    """Test that asynchronous best responses under faults converge in about ten times as many time steps
+    (ticks) as synchronous best responses need rounds.
 
     A message is about 15 ticks old when replaced: agents idle in half the ticks, the mean delay is 10.5
     ticks, and 30 % of messages are lost.

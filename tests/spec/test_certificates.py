@@ -16,7 +16,7 @@ from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.mechanisms.testing import Contraction, check_mechanism, samples
 from vicinal.mechanisms.testing.mechanisms import LAWS
 
-ETA = 26.0  # the utilities that ``thesis`` samples have curvatures in [1/25, 25]
+ETA = 26.0  # a bound on curvature; the function ``thesis`` samples curvatures in [1/25, 25]
 GRAPHS = {
     "tree": binary_tree(15),
     "er": erdos_renyi(12, 0.3, 2),

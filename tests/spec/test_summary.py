@@ -416,7 +416,7 @@ def test_water_filling_caps_and_shares_the_rest_in_proportion():
 @pytest.mark.parametrize("seed", range(20))
 def test_anchored_bound_is_the_own_condition_number(seed):
     """Test that the "anchored" variant converges fast if each agent's utility has a nearly constant
-    curvature. Its contraction bound L depends on the range of that curvature.
+    curvature. The contraction bound L shrinks as the lowest and highest curvature get closer.
 
     For w = mid/delta, L <= max (k_hi - k_lo)/(k_hi + k_lo). Also, L < 1 if and only if G < 2(1-w)/(1-2w) or w
     >= 1/2.
@@ -586,7 +586,8 @@ def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
 
 @pytest.mark.parametrize("kind", ["plain", "weighted"])
 def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
-    """Test that play with log-cosh utilities comes within 1e-6 of the optimum in 130 rounds.
+    """Test that repeated best responses with log-cosh utilities come within 1e-6 of the optimum in 130
+    rounds.
 
     The reference counts are 96 rounds for the plain variant and 111 for the weighted one.
     """

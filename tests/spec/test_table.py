@@ -259,13 +259,14 @@ def block_rows(jacobian: Array, goods: int) -> Array:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
-    """Test that bounding the contraction factor for two interacting goods needs a norm that treats the goods
-    together.
+    """Test that best responses for two interacting goods contract in a block norm, which treats both goods
+    as one vector, but not in the ordinary maximum norm.
 
     The Jacobian's row sums of block norms must match the formulas. Its row sums over single entries exceed 1,
     although its spectral radius does not.
     """
-    n, low, high = 5, 0.8, 2.8  # a contraction needs high / low (here 3.5) to be below n - 1
+    # The contraction bound requires the curvature ratio high / low (here 3.5) to be below n - 1.
+    n, low, high = 5, 0.8, 2.8
     net, v = Net(strong_digraph(n, 0.3, seed)), rotated(n, 2, low, high, seed)
     eps = 1e-4
 
@@ -407,7 +408,8 @@ def test_public_goods_take_the_tabled_rounds(graph, memory, median):
     assert np.median(taken) == median
 
 
-# Only the seed with the median round count runs, because all five would take over 15 seconds.
+# Of the five reference seeds, test only the one with the median round count. Running all five would take over
+# 15 seconds.
 @pytest.mark.parametrize(
     ("graph", "memory", "median"), [("tree", 1, 10269), ("er", 1, 3650), ("er", "exponential", 5481)]
 )

@@ -38,7 +38,8 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
 def test_an_installed_wheel_runs_the_main_job_outside_the_checkout(wheel, tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path / "site")
-    # Put the wheel before the checkout, which is on the tests' import path.
+    # The checkout is on the tests' import path, so put the unpacked wheel first to make sure that it is the
+    # one imported.
     code = f"""
 import sys
 sys.path.insert(0, {str(tmp_path / "site")!r})

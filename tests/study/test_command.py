@@ -12,8 +12,8 @@ from vicinal.node._standing.limits import Limits
 from vicinal.runner.commands._standing.study_output import format_summary
 from vicinal.runner.commands.cli import main
 
-# Each member demands the amount sigma - price. Member a raises its sigma at 0:30, which raises the price from
-# 0 to 2 at 2:00.
+# Each member's demand is its parameter sigma minus the price. Member a raises its sigma at 0:30. The change
+# takes effect at 2:00, when the price rises from 0 to 2.
 DAY = "time,agent,theta,sigma\n0:00,a,-0.5,1\n0:00,b,-0.5,5\n0:30,a,,9\n"
 
 
@@ -24,8 +24,8 @@ def list_failures(summary):
 def test_limits_prices_and_payments_match_a_calculation_by_hand(study, tmp_path, capsys):
     code, summary = study(GOODS, DAY, "--set=inputs.until=4:00")
     assert (code, summary["decisions"], summary["end"]) == (0, 4, "2027-01-05T04:00:00+00:00")
-    # The hourly shares are 1, 1, 7, 7 for member a and 5, 5, 3, 3 for member b. Each increase of a share is
-    # delayed by the guard time of 0.01 h.
+    # The hourly shares are 1, 1, 7, 7 for member a and 5, 5, 3, 3 for member b. A member must wait 0.01 h
+    # (the setting decisions.guard) before it uses an increased share.
     for member, hours, due in [("a", 16 - 0.07, 4), ("b", 16 - 0.05, -4)]:
         own = summary["members"][member]
         assert (own["resources"]["good-0"]["limit_hours"], own["due"]) == pytest.approx((hours, due))

@@ -126,7 +126,8 @@ def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     assert pq.read_table(tmp_path / "sweep.parquet")["agents"].to_pylist() == [4, 6]
     assert "--set topology.agents=7 has no effect" in errors
     # In sweeps stored in the old file format 1, the grid key `topology` overwrote `topology.agents`, so the
-    # stored results may be wrong. Resuming such a sweep must repeat its runs, but only the first time.
+    # stored results may be wrong. The first resumption of such a sweep must therefore repeat its runs, and
+    # later resumptions must not.
     cells = tmp_path / "cells.jsonl"
     cells.write_text(cells.read_text().replace('"format": 2, ', ""))
     for _ in range(2):

@@ -269,7 +269,9 @@ class PriceTaking(Mutant):
 
 
 class PaysForSilence(Mutant):
-    """A mutant that rewards an all-zero message, but only when the others send their Nash messages."""
+    """A faulty mechanism that rewards an agent for an all-zero message, but only while the other agents
+    send their equilibrium messages.
+    """
 
     quiet_at: ProxyView  # set by the test
 

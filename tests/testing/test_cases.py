@@ -1,5 +1,5 @@
-"""Test that every built-in mechanism solves small problems with known answers, in any units of amount and
-money.
+"""Test that every built-in mechanism solves small problems with known answers. The answers must not depend
+on the units in which quantities and money are measured.
 """
 
 from __future__ import annotations

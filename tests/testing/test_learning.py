@@ -93,7 +93,9 @@ class WritesIntoWhatItHears(Halving):
 
 
 class Adds(Halving):
-    """A mutant that keeps its state in the arrays that it received, and so modifies them later."""
+    """A faulty learning rule that stores received arrays without copying them, and later modifies them in
+    place.
+    """
 
     def update(self, said):
         self.newest = {j: message.copy() for j, message in said.items()}
@@ -131,8 +133,8 @@ class Extrapolates(Cournot):
 
 
 class Stubborn(Halving):
-    """A faulty learning rule that never forgets: an agent's first message always makes up a quarter of the
-    belief about it.
+    """A faulty learning rule that never forgets: a sender's first message always has the weight 1/4 in the
+    prediction of its next message.
     """
 
     def __init__(self):

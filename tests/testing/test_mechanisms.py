@@ -121,7 +121,7 @@ def test_a_nash_message_that_is_wrong_where_nobody_reads_is_no_fixed_point():
     wrong = {**nash, "n03": nash["n03"].copy()}
     wrong["n03"][1 + 4] += 1e-6
     report = check(PrivateGoods, nash=wrong)
-    assert report.broken == ("fixed point", "residual")  # both checks detect a wrong Nash message
+    assert report.broken == ("fixed point", "residual")  # both detect the corrupted equilibrium message
     assert "n03" in report["fixed point"].reason
 
 
@@ -246,7 +246,7 @@ def test_a_discount_for_one_is_neither_efficient_nor_paid_for():
     assert check(mutants.Favourite).broken == ("efficient", "budget balance")
 
 
-# The kit itself ------------------------------------------------------------------------------------------
+# Tests of check_mechanism itself -------------------------------------------------------------------------
 
 
 def test_the_report_is_an_assertion_with_the_whole_table():

@@ -126,7 +126,7 @@ def ticks_that_never_fail(view, evidence, faults):
         try:
             ticks -= {line.name for line in view(faulty) if line.verdict == "fail"}
         except (RunFailed, UserError, ValueError):
-            continue  # the whole run was rejected, which does not show that a particular check can fail
+            continue  # an exception does not count, because it does not show that any one check can fail
         if not ticks:
             break
     return ticks

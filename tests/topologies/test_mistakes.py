@@ -331,7 +331,8 @@ def test_every_key_of_the_format_says_what_it_expects() -> None:
 
 
 def test_the_manual_names_every_key_and_generator() -> None:
-    pages = (Path(__file__).parents[2] / "docs").glob("*.md")  # each mechanism has its own page
+    # Read all pages, because each mechanism's keys are documented on a separate page.
+    pages = (Path(__file__).parents[2] / "docs").glob("*.md")
     text = "\n".join(page.read_text("utf-8") for page in sorted(pages))
     kinds = [*plugins.sections("environment"), *plugins.sections("mechanism")]
     kinds += FAMILIES.values()

@@ -80,7 +80,8 @@ def test_partners_are_named_by_their_nodes():
     loaded = load(
         nx.cycle_graph(rows), utilities=rows, mechanism="apex-matching", environment={"side": [2, 10]}
     )
-    # Scores are ordered by agent id as a string, so "10" comes before "2".
+    # An agent's scores for its partners are sorted by the partners' ids. Ids are strings, so "10" comes
+    # before "2".
     assert loaded.own["Sao"]["scores"] == [9, 1]
 
 

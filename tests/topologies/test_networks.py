@@ -490,8 +490,9 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
 
 def test_the_two_mistakes_that_are_none():
     # Two scenarios in the table MISTAKES look invalid but are valid. The first declares only one multicast
-    # group, but each agent outside that group counts as another group. The second requires a balanced budget
-    # even off the equilibrium, and its five agents per constraint are enough for that.
+    # group, which suffices because each agent outside it counts as a further group. The second asks for a
+    # balanced budget even away from the equilibrium, which is possible because each of its constraints
+    # involves five agents.
     assert {name for name, (*_, said) in MISTAKES.items() if said is None} == {
         "one multicast group",
         "four agents a row off the equilibrium",

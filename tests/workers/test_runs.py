@@ -38,8 +38,8 @@ def elsewhere(tmp_path, monkeypatch):
 
 @pytest.fixture
 def gate(tmp_path, monkeypatch):
-    """Make the agents block at round 3. Return the file to which the test writes a later round number to let
-    them continue.
+    """Make the agents block at round 3, and return the file that holds this round number. A test releases
+    the agents by writing a later round number to the file.
     """
     gate = tmp_path / "gate"
     gate.write_text("3")

@@ -148,21 +148,22 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
     # Quote a first column name that starts with "#", so that the header is not taken for a comment.
     text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
     rows, separator = rows_of(text, blanks=False)
-    if separator == "|":  # Drop the rule below the header of a Markdown table.
+    if separator == "|":  # Drop the line of dashes below the header of a Markdown table.
         rows = [row for k, row in enumerate(rows) if k != 1 or not _RULE.fullmatch("|".join(row[1]))]
     wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
     if not wide:
         return [], [], separator
     data = next((k for k in wide if any(map(_marks, rows[k][1]))), 0)
     widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
-    # The header is normally the fullest row above the data. But if the first row starts with an empty cell,
-    # use that row: the cell is the blank heading of an index column.
+    # Among the rows above the data, the header is normally the one with the most non-empty cells. But if the
+    # first row starts with an empty cell, that row is the header, and the empty cell belongs to an unnamed
+    # index column.
     if not rows[wide[0]][1][0]:
         widest = wide[0]
     start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), widest)
     if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
-        # The row chosen as the header holds data, so use the row above. This happens when pandas saved a
-        # Series with an unnamed index.
+        # The row chosen as the header actually holds data, and the real header is the row above it. This
+        # happens in files that pandas wrote from a Series with an unnamed index.
         start -= 1
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     header = rows[start][1]

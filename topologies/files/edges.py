@@ -14,8 +14,9 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-# These words form the recognised headers of an edge's two endpoint columns, as used by graph tools, power
-# grid programs and spreadsheets. They are in lower case and without spaces.
+# These words are combined into the headers, such as "frombus" and "tobus", that identify the two endpoint
+# columns of an edge list. Graph tools, power grid programs and spreadsheets use such headers. They are
+# written here in lower case and without spaces.
 _NOUNS = ("bus", "node", "vertex", "agent", "station", "junction")
 _WAYS = (("source", "target"), ("src", "dst"), ("source", "destination"), ("from", "to"), ("start", "end"))
 _ENDS = (

@@ -108,10 +108,10 @@ def _locate(module: ModuleType, name: str) -> str | None:
     here = module.__name__
     if location := NAMES.get(here.removeprefix(_PREFIX), {}).get(name):
         return _PREFIX + location if ":" in location else f"{here}:{location}"
-    for former in MODULES:  # a submodule that has moved
+    for former in MODULES:  # the attribute may be a submodule that has moved
         if former.endswith(f".{name}") and current_name(_PREFIX + former.rpartition(".")[0]) == here:
             return _PREFIX + MODULES[former]
-    for names in NAMES.values():  # a renamed class that this module imports
+    for names in NAMES.values():  # the attribute may be a renamed class that the module imports
         if name in names and (renamed := names[name].rpartition(":")[2]) in vars(module):
             return f"{here}:{renamed}"
     return None

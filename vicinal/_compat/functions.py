@@ -83,7 +83,9 @@ def summary_outlook(loaded: LoadedScenario) -> SummaryParameters:
 
 
 def robust(loaded: LoadedScenario) -> str | None:
-    """Check a graph's robustness. Replaced by ``Mechanism.forecast``."""
+    """Return the reason why convergence is not guaranteed for this scenario, or None. Replaced by
+    ``Mechanism.forecast``.
+    """
     seen = loaded.family.forecast(loaded.game())
     return None if seen is None else seen.doubt
 

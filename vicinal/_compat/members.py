@@ -72,7 +72,9 @@ def add_former_members(module: ModuleType) -> None:
 
 
 def _read_member(name: str, instance: object) -> Any:
-    """Return vicinal's own attribute ``name``, even if the user's program gives that name another meaning."""
+    """Return the attribute ``name`` as vicinal defines it, even if the user's code has an unrelated
+    attribute with the same name.
+    """
     return getattr(instance, name)
 
 
@@ -107,8 +109,9 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
     def mirror(cls: type) -> None:
         for pair in renamed.items():
             definitions = [vars(owner)[name] for owner in cls.__mro__ for name in pair if name in vars(owner)]
-            # Do nothing if the nearest class that defines the member already has both names. Copying them
-            # into this class would hide the overrides of a second base class.
+            # Find the first class in the MRO that defines the member. If it has both the former and the
+            # current name, do nothing: copying them into `cls` would hide the overrides of another base
+            # class.
             owner = next((owner for owner in cls.__mro__ if vars(owner).keys() & pair), None)
             if owner is not None and not vars(owner).keys() >= set(pair):
                 for name in pair:
@@ -116,9 +119,9 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
 
     def share_new_names(cls: type) -> None:
         for former, current in renamed.items():
-            # Every mechanism written for version 0.1 defined `lives` and `laws`. A class that defines one of
-            # them only under its new name has been partly upgraded, so treat that definition as an override
-            # and not as an unrelated attribute.
+            # Every mechanism written for version 0.1 defined `lives` and `laws`, which have since been
+            # renamed. If a class has the new name of one of them but not the old name, its author must have
+            # renamed it. The attribute is then a real override, and not an accidental name clash.
             required = former in ("lives", "laws") and current in vars(cls)
             if required and getattr(cls, former, None) is getattr(base, former, None):
                 setattr(cls, former, vars(cls)[current])

@@ -60,7 +60,7 @@ ASKED = {
 
 
 def asked(result: Result, name: str) -> Any:
-    """Return a former attribute of a result, or raise KeyError for an unknown name."""
+    """Compute an attribute that results had in the first release. Raise KeyError for an unknown name."""
     if name == "targets":
         return dict(result.quantities[0].targets)
     return all(law.verdict != "fail" for law in result.checks if law.name == ASKED[name])

@@ -1,4 +1,4 @@
-"""Attributes that mean one thing to vicinal and another to a program written for version 0.1.
+"""Resolve name clashes between vicinal's newer attributes and those of programs written for version 0.1.
 
 Version 0.2 added names such as ``Mechanism.target`` and ``Result.passed``, which an earlier program was free
 to use for its own purposes. An alias cannot serve both meanings, so the descriptors in this module choose a
@@ -54,7 +54,8 @@ class SharedName:
         if self._former is None:
             return _bind(self._find_bundled(owner), instance, owner)
         first = next(base for base in owner.__mro__ if self._name in vars(base))
-        if first is not self._cls:  # reached through super(), so the subclass's override must be skipped
+        # If the attribute is being read through super(), skip the subclass's override of it.
+        if first is not self._cls:
             home = next(base for base in self._list_bases(owner) if self._former in vars(base))
             return _bind(vars(home)[self._former], instance, owner)
         return getattr(owner if instance is None else instance, self._former)
@@ -69,8 +70,8 @@ class SharedName:
         return owner.__mro__[owner.__mro__.index(self._cls) :]
 
     def _find_own(self, owner: type) -> Any:
-        """Return the attribute that the user's class defines under this descriptor's name. Ignore an
-        attribute that is only an alias of the member's name in version 0.1.
+        """Return the attribute that the user's class defines under this descriptor's name. Ignore the
+        attribute if it is the same object that the class defines under the name from version 0.1.
         """
         for base in self._list_bases(owner):
             member = vars(base).get(self._name, _UNDEFINED)
@@ -86,8 +87,9 @@ class SharedName:
 
 
 class JudgedValueFirst:
-    """An attribute added to ``Result`` in version 0.2. If a mechanism written for version 0.1 returned a
-    metric with the same name, the user's code sees that metric.
+    """A descriptor for an attribute that version 0.2 added to ``Result``. A mechanism written for version
+    0.1 may return a metric with the same name. In that case the user's code gets the metric instead of the
+    new attribute.
     """
 
     def __init__(self, name: str, member: Any) -> None:
@@ -114,7 +116,8 @@ class FormerDefault:
         self._name, self._default = name, default
 
     def __get__(self, section: object, owner: type) -> Any:
-        # Hide this attribute on the class, or pydantic would use it as the default of a subclass's field.
+        # Raise AttributeError for access on the class. Otherwise pydantic would take the returned value as
+        # the default of this field in subclasses.
         if section is None:
             raise AttributeError(self._name)
         value = vars(section)[self._name]

@@ -158,9 +158,9 @@ FORMER = FOLDERS | {
 }
 
 
-# For each former module, this lists where to find the names that are missing from the module that replaces
-# it. The location ``released`` means the module ``functions``, which has adapters for functions whose
-# replacements have a different signature.
+# Some names of a former module are missing from the module that replaces it. This table gives their current
+# locations. The location ``released`` stands for the module ``functions``, which keeps the old signatures of
+# functions that have changed.
 NAMES = {
     "runner.check.consensus": "released:lines",
     "runner.sweep.journal": "runner.commands.sweep.finished_cells:FinishedCells=Journal",

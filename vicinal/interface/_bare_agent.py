@@ -32,8 +32,8 @@ def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
     config = replace(config, utility=copy.deepcopy(config.private["value"]), contract=copy.deepcopy(rules))
     resumable = "resume" in inspect.signature(function).parameters
     protocol = function(config, resume=resume) if resumable else function(config)
-    # Forward the user's messages in an explicit loop. Crash-recovery snapshots are not saved while a protocol
-    # is inside `yield from`.
+    # Forward the user's messages with a loop instead of `yield from`, because no snapshots for crash recovery
+    # are saved while a protocol is inside `yield from`.
     try:
         say = next(protocol)
         while True:

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 # If the agents' public settings contain this key, each component of a partitioned network uses only its share
-# of the capacity. The value is {"key": the name of the capacity setting, "agents": the total number of
-# agents}.
+# of the capacity. The value is a dict in which "key" is the name of the capacity setting and "agents" is the
+# total number of agents.
 MEMBERS_SHARE = "members_share"
 
 

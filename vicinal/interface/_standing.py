@@ -201,8 +201,8 @@ class StandingAdapter:
         return self.environment.build(spec, self.network.graph, self.network.folder)
 
     def check_forecast(self, private: Mapping[str, PrivateInput]) -> None:
-        """Raise ``Invalid`` if the mechanism's check before a run (``forecast``) rejects this network. Use
-        this method only if that check does not depend on the private inputs.
+        """Raise ``Invalid`` if ``Mechanism.forecast``, which checks a game before it runs, rejects this
+        network. Use this method only if the forecast does not depend on the private inputs.
         """
         found = self.mechanism.forecast(Game(self.rules, private, self.network.graph))
         if found is not None and found.refuse is not None:

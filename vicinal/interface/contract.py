@@ -47,7 +47,7 @@ class Contract(Protocol[View]):
 
     @property
     def utility(self) -> Utility:
-        """The agent's private valuation."""
+        """The agent's private utility function."""
 
     def opening(self) -> Matrix:
         """Return the agent's first message."""

@@ -28,7 +28,7 @@ _ENTRY_POINT = "vicinal.interface.direct:_run_agent"
 
 
 class _Misreports(DeviationModel):
-    """Deviations in which an agent runs the protocol with a scaled private input."""
+    """Deviations in which an agent follows the protocol, but multiplies its private input by a factor."""
 
     protocol = _ENTRY_POINT
 
@@ -70,7 +70,8 @@ class DirectMechanism(Mechanism, Generic[T]):
     outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
     deviations: ClassVar[DeviationModel | None] = _Misreports()
     stop_text = "finished"
-    _agent_config: AgentConfig  # set only on the instance that an agent runs, not on the runner's
+    # This is set only on an agent's instance of the mechanism. The runner has a separate instance without it.
+    _agent_config: AgentConfig
 
     def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
@@ -107,7 +108,9 @@ class DirectMechanism(Mechanism, Generic[T]):
         return Footprint(agent=80 * size.agents, message=size.degree)
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, including the class that the agents instantiate and its parameters."""
+        """Return the settings that all agents share. They include this mechanism's class and parameters,
+        so that each agent can create its own instance.
+        """
         return {
             **super().rules(spec),
             "class": f"{type(self).__module__}:{type(self).__name__}",

@@ -55,7 +55,7 @@ class Environment:
     _standing_adapter: ClassVar[str | None] = None
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
-        """Return the ``[environment]`` settings in which the agents share the given amount of each good."""
+        """Return the keys and values for ``[environment]`` that make the agents share these capacities."""
         return {"capacities": list(capacities.values())}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
@@ -70,8 +70,9 @@ class Environment:
         return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
 
     def _count(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
-        """Return lower bounds on the problem's size without building the problem. ``size`` counts only the
-        topology; add the agents, edges and input values that ``graph`` and ``build`` will generate.
+        """Return lower bounds on the problem's size without building the problem. The argument ``size``
+        covers only the ``[topology]`` section. Override this method to add the agents, edges and input
+        values that ``graph`` and ``build`` will generate.
         """
         return size
 
@@ -143,7 +144,9 @@ class Environment:
         return {i: self.value(game.private[i], x) for i, x in amounts.items()}
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
-        """Return the social welfare: by default the correctly rounded sum of utilities."""
+        """Return the social welfare. By default it is the sum of the agents' utilities, added with
+        ``math.fsum`` so that rounding errors do not accumulate.
+        """
         worth = self.worth(game, amounts)
         return math.fsum(worth[i] for i in sorted(worth))
 

@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Quantity:
-    """A value per agent or link, displayed as a table column and as a panel in figures and on the page.
+    """A quantity that has one value per agent or link. It is displayed as a table column, as a panel in
+    figures, and on the web page.
 
     Attributes:
         name: the measurement's name in the record (``name.0``, ``name.1``, ... for a vector).

@@ -182,8 +182,8 @@ class Mechanism:
 
     @property
     def _bundled(self) -> bool:
-        """Whether this mechanism ships with vicinal or extends one that does. The ``judge`` method of such a
-        mechanism recomputes the outcome itself.
+        """Whether this is a built-in mechanism or a subclass of one. These mechanisms recompute a run's
+        outcome in their own ``judge`` method.
         """
         return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
 

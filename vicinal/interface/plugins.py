@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from vicinal.interface.reproduction import Reproduction
     from vicinal.interface.section import Section
 
-# Agents must not import these modules, which take longer to load than the rest of an agent's start-up.
+# Agents must not import these modules, because loading them would take longer than all the rest of an agent's
+# start-up.
 HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runner", "vicinal.topologies")
 
 

@@ -18,9 +18,10 @@ if TYPE_CHECKING:
 
 _ALLOCATE = ("goods.agent:allocate", "goods.free_play:allocate_freely")
 _NETWORK = ("network.agent.protocol:network", None)
-# Maps a mechanism's name to its (synchronous, asynchronous) protocols. Mechanisms not listed here name their
-# protocol in the agents' shared settings, under the key ``life``. The listed ones cannot: a new key would
-# change the hash of those settings, and so invalidate agents' saved recovery state.
+# Maps a mechanism's name to its (synchronous, asynchronous) protocols. Other mechanisms name their protocol
+# under the key ``life`` in the settings that all agents share. Adding that key for the mechanisms listed here
+# would change the hash of their settings, which would invalidate the state that agents have saved for crash
+# recovery.
 _LIVES: Mapping[str, tuple[str, str | None]] = {
     "private-goods": _ALLOCATE,
     "public-goods": _ALLOCATE,
@@ -37,9 +38,9 @@ _LYING: Mapping[str, str] = {
 }
 
 
-# Protocol -> the module of its vectorised implementation, which runs all agents of one process as a group.
-# The module provides ``fits`` (whether it supports a configuration), ``block`` (creates the group) and
-# ``longest`` (bounds the message size).
+# This maps a protocol to the module of its vectorised implementation, which runs all agents of one process
+# together. Each module provides three functions: ``fits`` tells whether a configuration is supported,
+# ``block`` creates the object that runs the agents, and ``longest`` bounds the message size.
 _TOGETHER: Mapping[str, str] = {
     "summary.agent:scalable": "summary.block",
     "goods.agent:allocate": "goods.block",
@@ -55,7 +56,7 @@ _COUNTED = ("consensus.agent:consensus", "trading.agent:trading")
 
 
 def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
-    """Return the ``module:function`` path of the protocol that these public rules select.
+    """Return the protocol's ``module:function`` path, given the settings that all agents share.
 
     Raises:
         ValueError: if the mechanism is unknown, or has no asynchronous protocol and ``free`` is set.
@@ -119,8 +120,8 @@ def block_of(
 
 
 def longest(part: AgentConfig, agents: int) -> int | None:
-    """Return an upper bound on one agent's bytes sent per round, or None if no bound is known. The bound
-    applies when the agents of a process run together as a group.
+    """Return an upper bound on the number of bytes that one agent sends per round, or None if no bound is
+    known. The bound applies to the vectorised implementation, which runs all agents of a process together.
 
     Args:
         part: the member's configuration.
@@ -132,8 +133,8 @@ def longest(part: AgentConfig, agents: int) -> int | None:
 
 
 def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """Return an upper bound on the message overhead of a group of agents in one process, in bytes per round.
-    The overhead is what the group sends beyond each agent's own data.
+    """Return an upper bound on the extra bytes per round that a process sends when it runs these agents
+    together. These bytes come in addition to each agent's own data.
     """
     return sum(len(i) + 2 for i in parts) if _life(next(iter(parts.values()))) in _COUNTED else 0
 

@@ -36,7 +36,7 @@ class ReportedUtility:
 
     @property
     def separable(self) -> bool:
-        """Whether the agent's true utility is a sum over single goods."""
+        """Whether the agent's true utility is a sum of terms that each depend on only one good."""
         return self.true.separable
 
     @property
