@@ -50,7 +50,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
     lines += [
         "",
         *dict.fromkeys(title for title, _ in private.values()),
-    ]  # agents of different kinds have different headings
+    ]  # Show each distinct heading once. Different kinds of agent have different headings.
     for agent, (_, own) in private.items():
         called = f"  ({loaded.labels[agent]})" if agent in loaded.labels else ""
         lines.append(

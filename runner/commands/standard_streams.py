@@ -60,7 +60,7 @@ def flush() -> None:
 
 def _let_go(stream: TextIO) -> None:
     """Redirect a stream to the null device, so that flushing it at exit cannot fail again."""
-    # ValueError is raised if the stream has no file descriptor, as in tests.
+    # fileno() raises ValueError if the stream has no file descriptor, which happens in tests.
     with contextlib.suppress(OSError, ValueError):
         nowhere = os.open(os.devnull, os.O_WRONLY)
         try:

@@ -116,7 +116,9 @@ def _compute_utilities(
         with np.errstate(all="ignore"):
             values = loaded.environment.worth(loaded.game(), {i: x for i, x in amounts.items() if x})
     except (NotImplementedError, ValueError, ArithmeticError):
-        return {}  # the environment has no utilities, or a failed run ended outside their domain
+        # Either the environment defines no utility functions, or a failed run ended with allocations outside
+        # their domain.
+        return {}
     return {agent: float(value) for agent, value in values.items() if math.isfinite(value)}
 
 

@@ -38,7 +38,8 @@ def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results
     shared: list[dict[str, Any]] = []
     for name, (_, capacity) in uses[0].items():
         amounts = [use[name][0] for use in uses if use[name][0] != 0.0]
-        # Skip a resource whose capacity is 0, because the components cannot allocate that capacity twice.
+        # This check looks for a capacity that several components have each allocated. A capacity of 0 cannot
+        # be allocated twice, so skip such resources.
         if len(amounts) > 1 and capacity != 0.0:
             used = math.fsum(amounts)
             excess = relative(max(used - capacity, 0.0), capacity, user_scale)

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from vicinal.runner.show.frame import Library
     from vicinal.topologies import LoadedScenario
 
-# The round counters in an agent's result. In asynchronous mode each agent counts on its own, so they may
-# differ between agents.
+# The fields of an agent's result that count rounds. In asynchronous mode each agent counts on its own, so the
+# counts may differ between agents.
 _COUNTS = ("play_rounds", "rounds")
 # The display and export functions that ``Result`` calls. Their modules import this one, so they are given as
 # import paths to avoid a cycle.
@@ -137,7 +137,8 @@ class Result(RunStatistics):
         its ``numbers`` dict.
         """
         names = {known.name for known in fields(cls)}
-        # If "stalled" is not text, it is a mechanism's own metric, such as a count, and belongs in `numbers`.
+        # The field "stalled" holds a text that explains a stall. A value of any other type is a mechanism's
+        # own metric with the same name, such as a count, and belongs in `numbers`.
         if not isinstance(said.get("stalled"), str | None):
             names.remove("stalled")
         facts = {name: said.pop(name) for name in names & said.keys()}
@@ -235,7 +236,7 @@ class Result(RunStatistics):
         """Return the result as JSON data."""
         facts = RunStatistics.as_dict(replace(self, _family=None))
         numbers = facts.pop("numbers")
-        del facts["nodes"], facts["_family"]  # these can be arbitrary Python objects
+        del facts["nodes"], facts["_family"]  # these fields may hold objects that JSON cannot represent
         laws = [law.as_dict() for law in self.checks]
         return {**facts, **numbers, "kept_promise": self.passed, "verdict": self.verdict, "laws": laws}
 

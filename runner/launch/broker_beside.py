@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.events import Journal
 
-# The shell loop that runs Mosquitto; {} is the configuration file. Exit code 137 means SIGKILL.
+# The shell loop that runs Mosquitto. {} stands for the configuration file. The loop repeats only after exit
+# code 137, which means that Mosquitto was killed by SIGKILL.
 _BEGINS = "while mosquitto -c "
 COMMAND = _BEGINS + "{}; code=$?; [ $code = 137 ]; do kill -STOP $$; done; exit $code"
 LOOK_EVERY = 0.05

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class FaultEndpoints:
-    """The address, ports and TLS files on which the fault injector listens for the agents' containers.
+    """The address, ports and TLS files that the fault injector uses to accept connections from the agents'
+    containers.
 
     Attributes:
         shares: the agents of each process.

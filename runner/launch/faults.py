@@ -215,8 +215,8 @@ class Chaos:
         """
         await asyncio.sleep(max(0.0, self._back_at.get(host, 0.0) - time.monotonic()))
         if host in self._doomed:
-            # A permanent crash hit the process while it was down. It must never restart, so wait until
-            # cancelled.
+            # A permanent crash was injected while the process was already down. The process must never
+            # restart, so block until this task is cancelled.
             await asyncio.Event().wait()
         return self._to_forget.pop(host, set())
 
@@ -232,7 +232,7 @@ class Chaos:
         keeps, self._broker_keeps = self._broker_keeps, True
         return keeps
 
-    # -- the events ------------------------------------------------------------------------------------
+    # -- injection of the scheduled faults -------------------------------------------------------------
 
     async def _run(self) -> None:
         assert self._hosts is not None

@@ -61,7 +61,9 @@ class ForkServer:
             )
 
     def prepare(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
-        """Send the server the modules to preload, the folders to remove at exit and the open file limit."""
+        """Tell the fork server which modules to preload, which folders to remove at exit, and which limit
+        on open files to use.
+        """
         import resource
 
         files = resource.getrlimit(resource.RLIMIT_NOFILE)

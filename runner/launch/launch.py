@@ -43,15 +43,15 @@ if TYPE_CHECKING:
     from vicinal.runner.launch.faults import Chaos
     from vicinal.topologies import LoadedScenario
 
-# Seconds without progress after which the run fails with an error that names the blocked agent.
+# The run fails if it makes no progress for this many seconds. The error names the blocked agent.
 STALL_TIMEOUT = 60.0
 # Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
 # The recorder starts after the agents, so that it does not slow down their start. Its start is delayed by at
 # most this many seconds, because some agents may join much later.
 HEAD_START = 0.5
-# When the machine's load is estimated, each agent process counts as this many agents. A separate process that
-# sends heartbeats costs about as much as that many agents in a shared process.
+# The weight of one process in the estimate of the machine's load, measured in agents. A separate process that
+# sends heartbeats causes about as much load as this many agents that share a process.
 PROCESS = 5
 
 
@@ -142,7 +142,7 @@ async def run_processes(
         stack.push_async_callback(hosts.close)
         # Start the fork server in the background, so that it imports its modules while the broker starts.
         starting = asyncio.create_task(hosts.start(), name="hosts")
-        # On exit, wait until the fork server has started before hosts.close stops it.
+        # During clean-up, let the fork server finish starting first. Only then may ``hosts.close`` stop it.
         stack.push_async_callback(asyncio.wait, {starting})
         address, own = await _broker(stack, settings, loaded, grants, launched, chaos, journal)
         # Save a broker login in the run directory for the live web page, but only for the embedded broker. An
@@ -172,7 +172,8 @@ async def run_processes(
                 config, settings.warn, restart=loaded.spec.recovery.restart, **forward_receipts(hosts, shares)
             )
             stack.push_async_callback(scribe.stop)
-            # Do not wait for the recorder: agents retransmit their telemetry once it has subscribed.
+            # Do not wait for the recorder to start. The agents retransmit their telemetry once the recorder
+            # has subscribed.
             recording = asyncio.create_task(
                 start_recorder(scribe, launched, HEAD_START), name="recorder-start"
             )

@@ -50,7 +50,9 @@ def allow(connections: int, processes: int) -> None:
 
 
 def _reserve(count: int) -> int:
-    """Raise the soft limit for up to ``count`` more open files, and return how many of them fit."""
+    """Raise the soft limit on open files so that ``count`` more files can be opened. Return how many more
+    can actually be opened, which is fewer if the hard limit is too low.
+    """
     require_processes()
     import resource
 

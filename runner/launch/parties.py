@@ -42,8 +42,8 @@ def parties_of(
     word: int | None = None,
     block: str = BLOCK,
 ) -> list[HostGroupPlan] | None:
-    """Plan how each process combines its agents into one group, which communicates as a single node. Return
-    one plan per process, or None if the run does not allow such groups.
+    """Plan how the agents in each process form a group that communicates with other processes as a single
+    node. Return one plan per process, or None if the run does not allow such groups.
 
     Groups require synchronous rounds without faults or durable stores, and each host's outgoing traffic must
     fit into one message per round.

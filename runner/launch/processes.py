@@ -116,7 +116,8 @@ class Hosts:
             writer.close()
         if self._server is not None:
             with contextlib.suppress(OSError):  # The fork server may already have exited.
-                # Call shutdown(), because close() sends no EOF while a duplicate of the socket is open.
+                # Signal EOF with shutdown(). close() alone would not, because a duplicate of the socket is
+                # open.
                 self._server.control.shutdown(socket.SHUT_WR)
             self._server.control.close()
             try:

@@ -1,5 +1,6 @@
-"""Track the progress messages and results that agent processes send to the runner. They show when the run has
-finished or failed, and whether an agent keeps forcing its neighbours to restart the protocol.
+"""Track the progress messages and results that agent processes send to the runner. The runner uses them to
+detect when the run has finished or failed, and whether an agent keeps forcing its neighbours to restart
+the protocol.
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ SCHEMA: Mapping[str, str] = {
     "agent": "category",
     "epoch": "int64",  # increases when the agents restart the computation, such as after state loss
     "round": "int64",
-    "time": "float64",  # Unix seconds, the agent's own clock
+    "time": "float64",  # Unix time in seconds, read from the agent's own clock
     "name": "category",
     "value": "float64",
 }

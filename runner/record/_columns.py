@@ -88,7 +88,8 @@ class Record:
         mask &= self.epoch == (self.epoch.max(initial=0) if epoch is None else epoch)
         rows = np.flatnonzero(mask)
         at = self.round[rows]
-        rounds = np.unique(at[np.diff(at, prepend=-1) != 0])  # skip repeats first, to sort fewer numbers
+        # Drop consecutive duplicates first, so that np.unique sorts fewer numbers.
+        rounds = np.unique(at[np.diff(at, prepend=-1) != 0])
         values = np.full((rounds.size, len(self.agents)), np.nan)
         values[np.searchsorted(rounds, at), self.agent[rows]] = self.value[rows]
         return rounds, values, self.agents
@@ -179,8 +180,8 @@ def select(record: Record, rows: NDArray[Any] | slice) -> Record:
 
 
 def recode(records: Iterable[Record], agents: tuple[str, ...], names: tuple[str, ...]) -> Iterator[Record]:
-    """Yield each record with its indices converted to refer to ``agents`` and ``names``. These must
-    include all of the record's own agents and measurement names.
+    """Yield each record, re-encoded so that its agent and name columns are indices into ``agents`` and
+    ``names``. These two tuples must include all of the record's own agents and measurement names.
     """
     agent_index, name_index = index_of(agents), index_of(names)
     for record in records:

@@ -108,11 +108,12 @@ class LockstepRecorder:
         # The measurement names that all agents shared in the previous round. This is empty unless a
         # vectorised implementation supplied that round's measurements as arrays.
         self._shared: Names = ()
-        # _rounds and _values count what has been recorded from a vectorised implementation. In a long run,
-        # its rounds before _skip_until are skipped, because downsampling would drop them.
+        # _rounds and _values count the rounds and values recorded from a vectorised implementation, which
+        # runs all agents at once. In a long run, rounds before _skip_until are not recorded, because
+        # downsampling would drop them anyway.
         self._rounds = self._values = self._skip_until = 0
-        # The most recent rounds that downsampling has skipped. They are kept because the final rounds must
-        # always be recorded.
+        # This holds the most recent rounds that downsampling has skipped. If the run ends now, they are its
+        # final rounds, which must always be recorded.
         self._skipped: deque[tuple[int, _Measure]] = deque(maxlen=_thinning.TAIL)
         self._thinned_from: int | None = None
         if directory is not None and self._ids:
@@ -151,8 +152,8 @@ class LockstepRecorder:
         self._flush(last=True)
 
     def _take_messages(self, round_: int, says: Mapping[str, Say]) -> None:
-        """Record one round's measurements from each agent's message. Which rounds are recorded follows the
-        same rule as in ``Telemetry.add``.
+        """Record one round's measurements from each agent's message. Rounds are selected for recording by
+        the same rule as in ``Telemetry.add``.
         """
         now = time.time()
         for agent in self._agents:
@@ -186,8 +187,8 @@ class LockstepRecorder:
             self._end_arrays(round_)
             self._shared = names
             if every > 1:
-                # Handle the agents one by one, because each agent's previous measurement determines whether
-                # this round is recorded.
+                # Whether this round is recorded for an agent depends on that agent's previous measurement. So
+                # handle the agents one by one instead of as an array.
                 self._take_messages(round_, says)
                 return True
         if round_ % every == 0:
@@ -199,7 +200,8 @@ class LockstepRecorder:
         return True
 
     def _end_arrays(self, round_: int) -> None:
-        """Finish recording a sequence of vectorised rounds that all had the same measurement names.
+        """Finish recording a sequence of rounds in which a vectorised implementation supplied the same
+        measurement names for all agents.
         ``round_`` is the first round after the sequence.
         """
         if self._shared:
@@ -246,7 +248,7 @@ class LockstepRecorder:
         self._buffered, self._flushed_at = 0, time.monotonic()
         if buffers and self._writer is not None:
             run = self._writer.run
-            # Pop the buffers, so that their memory is free before the rows are sorted.
+            # Remove each buffer as it is converted, to release its memory before the rows are sorted.
             record = concatenate(
                 [buffers.pop(names).to_record(run, self._ids, names) for names in list(buffers)]
             )

@@ -53,7 +53,9 @@ def read_whole(files: Sequence[Path], unreadable: list[str]) -> Record:
 
 @dataclass(frozen=True, slots=True)
 class _RowGroup:
-    """The location and size of a Parquet row group, with quantiles of the (epoch, round) of its rows."""
+    """The location and size of a Parquet row group. ``quantiles`` summarises how its rows are distributed
+    over (epoch, round) pairs.
+    """
 
     path: Path
     number: int

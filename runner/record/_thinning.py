@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 FULL_ROUNDS, FULL_VALUES = 256, 200_000
-# Downsampling keeps this many values at the end of each time series. They must include the step in which an
-# agent records its outcome and the two steps that it may record afterwards.
+# Downsampling keeps this many values at the end of each time series. An agent may record two more steps after
+# the step that holds its outcome, so three values are needed to preserve the outcome.
 TAIL = 3
 
 
@@ -40,7 +40,9 @@ def next_interval(round_: int) -> int:
 
 
 def thin(pieces: Iterable[Record]) -> Record:
-    """Downsample a run's measurements. The pieces must be sorted, non-empty and hold whole rounds."""
+    """Downsample a run's measurements. Each piece of the input must be sorted and non-empty, and no round
+    may be split across pieces.
+    """
     epochs: dict[int, _EpochThinner] = defaultdict(_EpochThinner)
     for piece in pieces:
         for start, stop in pairwise([*_run_starts(piece.epoch).tolist(), len(piece)]):
@@ -60,9 +62,10 @@ class _EpochThinner:
     """A downsampler for the measurements of one attempt at the computation (epoch)."""
 
     def __init__(self) -> None:
-        self._head: list[Record] = []  # the rows before thinning starts
-        self._firsts: list[Record] = []  # the first value of each series in each interval
-        self._tail = Record()  # the latest values of each series
+        self._head: list[Record] = []  # the rows from before downsampling starts
+        # Each time series keeps its first value in every downsampling interval.
+        self._firsts: list[Record] = []
+        self._tail = Record()  # the latest values of each time series
         self._rounds = self._values = 0
 
     def add(self, piece: Record) -> None:
@@ -78,7 +81,8 @@ class _EpochThinner:
             self._head.append(select(piece, slice(starts[whole])))
         rows = concatenate([self._tail, select(piece, slice(starts[whole], None))])
         series = rows.agent * len(rows.names) + rows.name
-        # NumPy sorts integers of up to 16 bits in linear time.
+        # Use the smallest integer type that fits, because NumPy sorts integers of up to 16 bits in linear
+        # time.
         order = series.astype(np.min_scalar_type(series.max())).argsort(kind="stable")
         series, interval = series[order], _interval_starts().searchsorted(rows.round, "right")[order]
         first, last = np.ones((2, len(rows)), bool)
@@ -104,6 +108,6 @@ def _run_starts(values: Integers) -> Integers:
 @cache
 def _interval_starts() -> Integers:
     starts = [0]
-    while starts[-1] < 2**53:  # the limit on round numbers
+    while starts[-1] < 2**53:  # 2**53 is the largest valid round number
         starts.append(starts[-1] + max(1, starts[-1] // 50))
     return np.array(starts, np.int64)

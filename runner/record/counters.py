@@ -24,8 +24,8 @@ class IncarnationCounters:
         self._restarts: Counter[str] = Counter()
 
     def heard(self, agent: str, account: Mapping[str, Any]) -> None:
-        """Save the message counters that an agent has reported. They are cumulative, so they replace those
-        reported earlier by the same process.
+        """Save the message counters that an agent has reported. The counters are cumulative, so each
+        report replaces the previous report from the same process.
         """
         self._accounts.setdefault(agent, {})[account["incarnation"]] = account
 

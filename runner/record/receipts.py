@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from vicinal.runner.record.batch import Batch
 
 # The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of recorded rounds received). The
-# epoch identifies the attempt at the computation. The origin says which incarnation of the agent's process
-# began numbering those rounds.
+# epoch identifies the attempt at the computation. The origin identifies the start (incarnation) of the
+# agent's process in which the numbering of those rounds began.
 Mark = tuple[str, int, int, int]
 
 # An agent that loses its state numbers its telemetry from 0 again, which starts a new stream. The recorder

@@ -52,8 +52,9 @@ if TYPE_CHECKING:
 REPORT_EVERY = 0.5  # Minimum seconds between two progress reports.
 # Seconds between two writes to disk. A killed recorder loses at most this many seconds of data.
 FLUSH_EVERY = 1.0
-# The maximum number of measured values to buffer (80 MB) when the disk is slower than the network. Further
-# batches are counted and dropped without acknowledgement, so agents retransmit them.
+# The maximum number of measured values to buffer (80 MB) when the disk is slower than the network. When the
+# buffer is full, the recorder counts and drops new batches. It does not acknowledge them, so the agents
+# retransmit them.
 HOLD_ROWS = 2_000_000
 # Seconds to wait, after the stop command, for messages that the broker still has queued.
 DRAIN_SECONDS = 2.0
@@ -173,7 +174,9 @@ class _Session:
         self.connection = Connection(config.client, address, config.client_id, self.recorder.receive, make)
 
     def end(self, why: str, error: str | None = None) -> None:
-        """Request shutdown. Only the first reason is kept."""
+        """Request that the recorder shut down. If this is called repeatedly, only the first reason is
+        kept.
+        """
         if self.ending is None:
             self.ending, self.error = why, error
             self.wake.set()

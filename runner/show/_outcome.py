@@ -43,8 +43,9 @@ def get_table(result: Result) -> OutcomeTable:
 
 
 def counts_decisions(result: Result) -> bool:
-    """Return whether ``result.play_rounds`` counts decisions instead of rounds of messages. This is the
-    case if the outcome is a lottery formed from repeated decisions, each of which takes several rounds.
+    """Return whether ``result.play_rounds`` counts decisions instead of rounds of messages. It counts
+    decisions if the outcome is a lottery. The agents build a lottery by deciding repeatedly, and each
+    decision takes several rounds.
     """
     return any(column["kind"] == "lottery" for column in result.presentation.get("layout", ()))
 

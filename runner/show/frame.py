@@ -77,8 +77,9 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
             alone = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
             columns[column.name] = {i: nodes.get(name, alone) for i, name in column.entries[""].items()}
             continue
-        # Options with numeric names are ambiguous: the column ``chance.1`` normally means the option at index
-        # 1, not the option named "1". Put brackets around such names if they differ from the indices.
+        # An outcome, such as a lottery, has one column per option. Options with numeric names are ambiguous:
+        # the column ``chance.1`` normally means the option at index 1, not the option named "1". Put brackets
+        # around such names if they differ from the indices.
         clash = column.kind != "actions" and any(
             entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
         )

@@ -22,8 +22,9 @@ if TYPE_CHECKING:
 # a few sampled nodes, called pivots.
 EXACT = 120
 PIVOTS, SWEEPS = 60, 80
-# A layout with a crowded centre is spread out. It counts as crowded if the nodes' median radius is below
-# SKEWED times their largest radius. It is then blended with a uniform layout, which has the weight EVENED.
+# The centre of a layout counts as crowded if the nodes' median distance from the centre is below SKEWED times
+# the largest distance. To spread the nodes out, such a layout is averaged with a layout of uniform density.
+# EVENED is the weight of the uniform layout in that average.
 SKEWED, EVENED = 0.4, 0.8
 
 

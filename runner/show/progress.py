@@ -40,8 +40,8 @@ DOWN_PAUSE = 1.0
 LINE_EVERY = 3.0
 _NAMED = 5
 BOUND = "contraction_bound"
-# The progress display shows these mechanism parameters next to the bound on the convergence rate. With
-# several goods, names have the good's index as a suffix, as in "delta.0".
+# The progress display shows these mechanism parameters next to the bound on the convergence rate. If there
+# are several goods, each parameter name ends with the good's index, as in "delta.0".
 PARAMETERS = ("xi", "delta", "L")
 # Asynchronous runs still do their setup in rounds, and wrap the kind of each setup message as
 # "waiting+rounds(KIND)". This pattern extracts KIND.
@@ -55,7 +55,8 @@ def _phase(kind: str) -> str:
 
 
 class Progress:
-    """Context manager that shows a run's phase, round, largest residual and contraction bound.
+    """Context manager that displays a run's progress: its phase, its round, the largest residual and the
+    bound on the convergence rate.
 
     ``update`` is cheap and may be called at any rate. On a terminal, a panel is redrawn at most ten times per
     second. Otherwise a line is printed when the phase changes and, at most once per second, when the set of
@@ -89,7 +90,8 @@ class Progress:
         self._total = total
         self._together, self._reported = together, set[str]()
         self._every, self._line_at = every, clock()
-        self._rounds: dict[str, int] = dict.fromkeys(agents, -1)  # -1: not connected yet
+        # -1 means that the agent has not connected yet.
+        self._rounds: dict[str, int] = dict.fromkeys(agents, -1)
         self._phases: dict[str, str] = dict.fromkeys(agents, STARTING)
         # Agent counts per round and per phase, so that an update need not scan all agents.
         self._in_round = Counter(self._rounds.values())
@@ -139,8 +141,8 @@ class Progress:
         if agent not in self._rounds:
             return
         if self._together is not None:
-            # Agents report their progress in turn, so a second report from one agent means that all have
-            # reported.
+            # Agents report their progress one after another. When an agent reports for the second time, every
+            # other agent has therefore reported once.
             if agent in self._reported:
                 self._reported.clear()
                 self._changed()
@@ -269,7 +271,8 @@ class Progress:
         if self._every is not None and self.phase == STARTING:
             agents = f"{count - self._in_round[-1]} of {count} agents"
         line = f"{self.phase}: {agents}, {seconds:.1f} s"
-        # Omit the residual while stopping: finished agents no longer update it.
+        # Omit the residual once the run is in its stopping phase, because finished agents no longer update
+        # their residuals.
         if self._every is not None and self._residuals and self.phase != STOPPING:
             line += f", largest residual {max(self._residuals.values()):.2e}"
         self._say(line + more)

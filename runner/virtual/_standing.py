@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
 # The default delay of a message in seconds, as on a local network.
 LATENCY = 0.001
-# Timers fire this many seconds late, so that rounding cannot make them early.
+# Timers are delayed by this many seconds, so that floating-point rounding cannot make them fire before their
+# deadline.
 _TIMER_MARGIN = 1e-6
 
 
@@ -193,7 +194,9 @@ class VirtualStandingNetwork:
         site.config, site.pool = config, pool or site.pool
 
     def _call(self, site: Site, method: Callable[..., Any], *arguments: Any) -> Any:
-        """Call a method of the agent ``site.member`` if that agent is running, then reschedule its timer."""
+        """Call a method of the agent ``site.member`` if that agent is running. Then reschedule the agent's
+        timer.
+        """
         result = None if site.member is None else method(site.member, *arguments)
         self._set_timer(site)
         return result

@@ -30,11 +30,11 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
     from vicinal.runner.virtual.world import ProtocolOf
 
-# Progress is reported every REPORT_EVERY seconds. To keep a slow display from delaying the run, the interval
-# is at least REPORT_SHARE times the duration of the last update.
+# Progress is reported every REPORT_EVERY seconds. If updating the display is slow, the interval grows to
+# REPORT_SHARE times the duration of the last update, so that the display does not delay the run.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
-# This constant is unused, and remains only for programs that import it. Buffered measurements are written
-# when they reach a certain size or age.
+# This constant is unused, and remains only for programs that import it. It no longer controls when buffered
+# measurements are written; that depends on their size and age.
 FLUSH_EVERY = 256
 
 _log = logging.getLogger("vicinal")

@@ -161,8 +161,8 @@ class Incarnation:
         if self.alive and self.missed is None:
             self.tick(self._world.network.now)
             if self.agent.free:
-                # End the simulated process now if its agent has finished. The simulator does this
-                # periodically for synchronous agents, but not for asynchronous ones.
+                # End the simulated process now if its agent has finished. The simulator checks periodically
+                # whether synchronous agents have finished, but has no such check for asynchronous agents.
                 self._exit_when_gone()
             self.wake()
 

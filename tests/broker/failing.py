@@ -15,7 +15,7 @@ REASON = "file too large"
 
 
 def spoil(monkeypatch: pytest.MonkeyPatch, folder: Path, servers: int = 1, blocks: int = 8) -> None:
-    """Limit the file size of the next nats-servers that start.
+    """Limit the size of the files that the next nats-server processes can write.
 
     Args:
         folder: where to put the wrapper script that sets the limit.

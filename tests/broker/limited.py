@@ -16,7 +16,7 @@ from vicinal.broker.transport import Address
 
 @dataclass
 class LimitedBroker:
-    """A QoS 0 broker on a free loopback port.
+    """A minimal MQTT broker for tests. It supports only QoS 0 and listens on a free loopback port.
 
     ``retain``, ``wills`` and ``oversized`` say how to treat such a packet: "accept", "ignore" or "close".
     The next ``unavailable`` connections are answered with CONNACK 3.

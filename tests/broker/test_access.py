@@ -42,7 +42,8 @@ def test_host_may_what_its_agents_may_and_no_more():
     agents = [access.agent_grant("r", place.agent, place.hears, place.heard_by) for place in places]
     assert set(host.publish) == {topic for agent in agents for topic in agent.publish}
     assert set(host.subscribe) == {topic for agent in agents for topic in agent.subscribe}
-    assert len(host.subscribe) == len(set(host.subscribe))  # duplicate filters would deliver twice
+    # A duplicate topic filter would deliver each message twice.
+    assert len(host.subscribe) == len(set(host.subscribe))
 
 
 def test_reports_may_be_published_only_where_no_runner_asks_and_only_of_oneself():

@@ -230,7 +230,7 @@ def test_who_may_not_write_for_a_while_goes_on_reading():
         link = _Client(transport).link
         link.connection_made(Socket())
         link.data_received(b"".join(packet("t", b"%d" % k, False) for k in range(TURN + 1)))
-        link.pause_writing()  # some input is still waiting to be dispatched
+        link.pause_writing()  # pause while a received message is still waiting to be dispatched
         await asyncio.sleep(0)
         link.data_received(packet("t", b"last", False))
         link.resume_writing()

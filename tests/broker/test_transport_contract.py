@@ -244,7 +244,7 @@ async def test_silent_server(make):
 async def test_server_that_hangs_up_before_connack(make, answer):
     async with fake_server(answer, then="close") as address:
         with pytest.raises(BrokerUnreachable):
-            async with asyncio.timeout(WAIT):  # the error must come before the connection timeout
+            async with asyncio.timeout(WAIT):  # open() must fail without waiting for its own timeout
                 await make(address).transport.open(timeout=10 * WAIT)
 
 
@@ -340,7 +340,8 @@ def test_a_reset_during_a_burst_is_reported_on_uvloop_without_the_keep_alive(lib
             for _ in range(messages):
                 transport.publish(SAY_A, b"x")
                 await asyncio.sleep(0)
-            peer.sendall(b"\x30\x04\x00\x01tx" * 10)  # messages that the client reads only after the reset
+            # The client reads these messages only after the connection has been reset.
+            peer.sendall(b"\x30\x04\x00\x01tx" * 10)
         try:
             await asyncio.wait_for(lost.get(), WAIT)
         finally:
@@ -348,7 +349,7 @@ def test_a_reset_during_a_burst_is_reported_on_uvloop_without_the_keep_alive(lib
 
     factory = pytest.importorskip("uvloop").new_event_loop
     with asyncio.Runner(loop_factory=factory) as runner, socket.create_server(("127.0.0.1", 0)) as listener:
-        for messages in range(7):  # vary the stage of publishing at which the reset arrives
+        for messages in range(7):  # reset the connection after different numbers of published messages
             runner.run(reset(listener, messages))
     assert errors == []
 

@@ -43,7 +43,7 @@ def test_the_same_seed_gives_the_same_history_and_another_seed_another():
 
     assert history(1) == history(1)
     assert history(1) != history(2)
-    assert [p for _, p in history(1)] != sorted(p for _, p in history(1))  # messages overtake one another
+    assert [p for _, p in history(1)] != sorted(p for _, p in history(1))  # some messages arrive out of order
 
 
 def test_a_late_subscriber_gets_what_is_retained_until_it_is_cleared():

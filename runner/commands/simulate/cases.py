@@ -43,8 +43,8 @@ STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 # (the liveness bound). See docs/simulation.md.
 RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
 LINGER = 10.0  # A finished agent waits at most this many seconds for its neighbours' goodbye messages.
-# Recovering from a fault takes this many successive message exchanges. Agents announce themselves, retransmit
-# lost messages, restart the computation, and announce that they have finished.
+# Recovery from a fault takes four successive message exchanges: agents announce themselves, retransmit lost
+# messages, restart the computation, and announce that they have finished.
 WAVES = 4
 # A run on a slow machine may take this many times its expected computing time before it counts as stuck. The
 # margin covers the extra work of heartbeats and replayed messages.
@@ -55,16 +55,16 @@ FREE_ONE_IN = 6
 # One in this many seeds has agents that leave, die permanently or join late.
 MEMBERS_ONE_IN = 4
 MEMBERS_WEIGHTS = {"tree-31": 2, "er-31": 2, "small": 8}
-# Some mechanisms tolerate an agent's departure only if it is announced. This is the probability of choosing
-# such a mechanism for a test case in which agents leave or join. It applies only if the agents run in
+# Some mechanisms tolerate an agent's departure only if the agent announces it. A test case in which agents
+# leave or join uses such a mechanism with this probability. The probability applies only if the agents run in
 # synchronous rounds and wait for silent neighbours (on_down = "wait").
 LINKED = 0.6
 # One in this many seeds simulates a slow machine. Half of those have no other faults.
 SLOW_ONE_IN = 5
 # These constants limit how long agents may wrongly suspect a neighbour of having died. After the last fault,
-# they get SUSPICIONS detection periods and EPOCHS restarts of the computation to recover. One period is the
-# agents' configured grace time plus PATIENCE seconds, the longest silence timeout in
-# ``vicinal.node.driver.liveness``.
+# the agents must recover within the time for SUSPICIONS failure detections and EPOCHS restarts of the
+# computation. One failure detection takes the agents' configured grace time plus PATIENCE seconds. PATIENCE
+# is the longest timeout for a silent neighbour in ``vicinal.node.driver.liveness``.
 SUSPICIONS = 10
 PATIENCE = 16.0
 EPOCHS = 8
@@ -141,7 +141,9 @@ class SimulationCase:
 
     @property
     def lossless(self) -> bool:
-        """Whether a slow machine is the only fault, so that no retransmission is necessary."""
+        """Whether a slow machine is the only fault in this case. If so, no message is lost and no
+        retransmission is necessary.
+        """
         return self.slow is not None and not self.events and not self.finale and not self.faults.loss
 
     def describe(self) -> dict[str, Any]:
@@ -196,7 +198,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     finale = _finale(rng, seed) if given is None and rng.random() < 0.5 else None
     store = _weighted(rng, STORE_WEIGHTS)
     if store == "disk" and len(agents) > 10:
-        store = "memory"  # thousands of real fsyncs would test the disk instead of the agents' code
+        # With this many agents, real files would need thousands of fsync calls. The test would then exercise
+        # the disk instead of the agents' code.
+        store = "memory"
     events = schedule(faults, agents, edges, seed)
     every, exits = rng.choice((1, 3, 16, 64, 1000)) if store != "disk" else 64, rng.random() < 0.5
     members = _may_part(chosen, events)
@@ -307,8 +311,8 @@ def _draw_members(seed: int) -> SimulationCase:
         [
             event
             for event in schedule(some, agents, edges, seed)
-            # Do not kill the broker if agents are configured to wait for silent neighbours. Only the broker
-            # can tell them that a neighbour has left, so they might wait forever.
+            # Do not kill the broker if agents are configured to wait for silent neighbours. Such agents learn
+            # only from the broker that a neighbour has left, so after a broker crash they might wait forever.
             if goes_on or not isinstance(event, BrokerKill)
         ]
         for some in (faults, _finale(rng, seed) if rng.random() < 0.3 else Faults())

@@ -112,9 +112,10 @@ class FreeWatch(Watch):
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
         # Check that all agents had converged in the rounds that justified the stop. Termination detection
-        # requires `_extra + 1` such rounds in a row, and news takes `_hops` rounds to cross the graph. Let
-        # delay = `_hops + _extra`. The stop is announced `delay` rounds after the first converged round, when
-        # the detector's counters reach delay + 1. It takes effect another `delay` rounds later.
+        # requires `_extra + 1` consecutive rounds in which all agents have converged. Information takes
+        # `_hops` rounds to cross the graph. Let delay = `_hops + _extra`. The stop is announced `delay`
+        # rounds after the first converged round, when the detector's counters reach delay + 1. It takes
+        # effect another `delay` rounds later.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]

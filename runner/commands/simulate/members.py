@@ -70,8 +70,8 @@ class MembersWatch(Watch):
         if peers != agent.peers:
             if agent.id not in self._forgot:
                 self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
-            # Record the agent's new neighbours. They may change within one attempt at the computation (epoch)
-            # only if the agent lost its state and rejoined.
+            # Record the agent's new neighbours. Within one attempt at the computation (epoch), an agent's
+            # neighbours may change only if the agent lost its state and rejoined.
             noted[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
@@ -79,7 +79,7 @@ class MembersWatch(Watch):
     def _result(self, agent: Agent, where: str) -> None:
         self._accounts[agent.id] = describe(agent)
         if self._free:
-            return  # asynchronous results are checked in at_the_end
+            return  # the method at_the_end checks the results of asynchronous runs
         reference = self._of(self._together(agent, where)).reference()
         if not reference.results:
             why, stranded = reference.broken[0], agent.conversation.stranded

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-# If a run loses no messages, agents should rarely retransmit. They may retransmit this fraction of all
-# messages, plus one message per link.
+# If a run loses no messages, agents should rarely retransmit. The allowed number of retransmissions is this
+# fraction of all messages, plus one per link.
 COPIES = 0.02
 
 

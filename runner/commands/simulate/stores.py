@@ -29,7 +29,7 @@ class TornStore(MemoryStore):
         self._rng = random.Random(seed)
 
     def load(self) -> tuple[int, StoredState | None]:
-        """Permanently drop up to three log entries, then load the state."""
+        """Simulate a crash by deleting up to three of the newest log entries, then load the agent's state."""
         if self.saved is not None and (lost := self._rng.randint(0, 3)):
             del self.saved.log[-lost:]
         return super().load()
@@ -83,6 +83,6 @@ class Stores:
                 return MemoryStore()
 
     def close(self) -> None:
-        """Remove the files of the disk stores."""
+        """Remove the files in which the simulated agents saved their state."""
         if self._directory is not None:
             shutil.rmtree(self._directory, ignore_errors=True)

@@ -173,13 +173,16 @@ class RoundsWatch(Watch):
         if said == self._reference.words[agent.id][agent.round]:
             return True
         # A message may legitimately change after the computation restarts, because cryptographic commitments
-        # then use new nonces. So compare it with a fault-free run that has the same restart number (epoch).
+        # then use new nonces. So compare the message with the one from a fault-free run that uses the same
+        # restart number (epoch).
         return agent.epoch > 0 and said == self._instance.words(agent.epoch)[agent.id][agent.round]
 
     def _near(self, agent: Agent, where: str) -> None:
         assert self._world is not None
         if not self._exact:
-            return  # an agent that lost saved state may lag its neighbours until the computation restarts
+            # An agent that lost its saved state may be several rounds behind its neighbours until the
+            # computation restarts.
+            return
         for j in self._peers[agent.id]:
             life = self._world.lives.get(j)
             if life is None or life.agent.state is JOINING or life.agent.epoch != agent.epoch:

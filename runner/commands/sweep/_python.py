@@ -101,8 +101,8 @@ def _warn(text: str) -> None:
 
 
 def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) -> Source:
-    """Return the scenario in a form that can be sent to worker processes: a path, a name or JSON text. Random
-    inputs are not fixed here, so that each seed draws its own.
+    """Return the scenario in a form that can be sent to worker processes: a path, a name or JSON text.
+    Random inputs are not drawn here, so that each seed gets different ones.
     """
     if isinstance(source, str | Path):
         if not problem:

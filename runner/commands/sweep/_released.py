@@ -1,5 +1,5 @@
-"""Hashes of the scenario files shipped with version 0.1. They let a sweep started by that version resume
-although the wording of its scenario file has since changed.
+"""Hashes of the scenario files shipped with version 0.1. With these hashes, a sweep that version 0.1
+started can still resume, even though the wording of its scenario file has since changed.
 """
 
 # Old sweeps (file format 1) identify a scenario by the hash of its text, and newer ones (format 2) by the

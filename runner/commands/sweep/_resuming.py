@@ -57,7 +57,7 @@ def default_directory(
         try:
             stored = _read_manifest(manifest)
         except UserError:
-            continue  # an unreadable sweep.json of another sweep must not block this sweep
+            continue  # Skip an unreadable sweep.json, so that it cannot block a different sweep.
         former = {**current, "scenario": stored["text"]}
         named = {f"{name.partition(':')[0]}.py" for name in loaded._own_classes()}
         if not stored.get("includes_imports") or stored["modules"] == current["modules"]:

@@ -233,7 +233,7 @@ def show(
     from vicinal.runner.show.table import titled
     from vicinal.topologies.files.sheet import counted
 
-    # A table wraps its title to its own width, so print the title separately.
+    # Print the title separately, because rich would wrap it to the width of the table.
     title = f"{plain['scenario']}: means, 95 % intervals ({plain['interval']})"
     console.print(title, style="table.title", soft_wrap=True, highlight=False, markup=False)
     table = titled("", console)

@@ -88,7 +88,7 @@ def _draw_panels(
         figure.suptitle(title, wrap=True, fontsize="medium")
     if keys[1:]:
         longest = max(len(_label(keys[1:], values)) for values in lines)
-        # Use up to three legend columns, as many as fit at 12 characters per inch.
+        # Give the legend as many columns as fit, up to three. Assume that 12 characters take one inch.
         columns = min(3, max(1, int(12 * figure.get_figwidth() / (longest + 6))))
         legend = panels[0].legend(
             loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=columns, frameon=False, borderaxespad=0.1

@@ -24,7 +24,7 @@ MOST_CELLS = 1_000_000
 # To validate a swept value, try it with up to this many combinations of the other parameters. The value is
 # rejected if none gives a valid scenario.
 TRIES = 64
-FEW = 8  # number of parameter combinations examined to decide whether the seed affects the runs
+FEW = 8  # To decide whether the seed affects the runs, examine this many parameter combinations.
 
 Grid = dict[str, tuple[str, ...]]  # maps each swept scenario key to its values, as text
 
@@ -97,7 +97,9 @@ def known_keys() -> set[str]:
 
 
 def own_keys(source: Source, overrides: Sequence[str]) -> set[str]:
-    """Return the dotted keys of the scenario's environment and mechanism, which may be custom classes."""
+    """Return the ``section.key`` names of the settings that the scenario's environment and mechanism
+    accept. Either may be a user-defined class with its own settings.
+    """
     try:
         spec = load_source(source, overrides).spec
     except ScenarioError:

@@ -34,12 +34,14 @@ if TYPE_CHECKING:
     from vicinal.broker.access import Grant
 
 LOOK_EVERY = 0.25
-# Timeouts in seconds for connecting to the broker and for the agents' orderly shutdown.
+# REACH is the timeout for connecting to the broker, and GOODBYE the timeout for the agents' orderly shutdown.
+# Both are in seconds.
 REACH, GOODBYE = 10.0, 5.0
 CA = "ca.pem"
 _QUOTED = 500  # number of trailing characters of a process's stderr to include in an error
 
-# State of this worker: the number of active tasks per run, and the runs that have ended.
+# These variables track, on this Dask worker, the number of active tasks of each run and the runs that have
+# ended.
 _under_way: Counter[str] = Counter()
 _over: set[str] = set()
 
@@ -245,7 +247,7 @@ def _agents(start: Mapping[str, Any]) -> list[str]:
 def _lay(folder: Path, files: Mapping[str, bytes]) -> None:
     for name, content in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        # The file needs no restrictive mode, because only the owner can access the directory.
+        # The file's permissions need not be restricted, because only the owner can access the directory.
         (folder / name).write_bytes(content)
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 SCHEMES = {"dask": "tcp", "dask+tls": "tls"}
 PORT = 8786
-# Timeouts in seconds for a scheduler's reply and for workers to stop their tasks.
+# Seconds to wait for the scheduler to reply, and seconds to wait for the workers to stop their tasks.
 ANSWER, ENDING = 5.0, 20.0
 
 

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     Drawing = tuple[str, float, Callable[[Any, float], None]]
 
 _BAR_HEIGHT = 2.3  # inches
-_MOST_ENTRIES = 4  # longer vectors are drawn as one grid instead of one panel per entry
+# A vector with more entries than this is drawn as one grid, instead of one panel per entry.
+_MOST_ENTRIES = 4
 _LABELS_PER_INCH = 5
 _LONGEST_LABEL = 24
 

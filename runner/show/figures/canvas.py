@@ -38,7 +38,8 @@ DASHES: tuple[Any, ...] = (
 )
 MARKERS = "os^Dv>P"
 GREY, FAINT = "#666666", "#e6e6e6"
-SHADES = "cividis"  # lightness rises evenly, so the order of lines survives in greyscale
+# This colour map gets evenly lighter, so the order of the lines is still visible in greyscale.
+SHADES = "cividis"
 WIDTH = 8.6  # default figure width in inches
 FONT = 9.5  # points
 STYLE: Mapping[str, Any] = {
@@ -107,7 +108,9 @@ class FigureStyle:
 
     @property
     def dpi(self) -> int:
-        """The resolution, raised for narrow figures so that they keep the default width in pixels."""
+        """The resolution in dots per inch. Narrow figures get a higher resolution, so that they are as
+        many pixels wide as a default figure.
+        """
         return round(_DPI * max(1.0, WIDTH / self.width))
 
     @property
@@ -266,8 +269,8 @@ def inches_of(axes: Any) -> tuple[float, float]:
 
 
 def _brief(text: str) -> str:
-    """Shorten a label for a narrow plot. Wrap its first line, and drop the remaining text unless that is
-    short.
+    """Shorten a label for a narrow plot. Wrap the label's first line, and keep the text after that line
+    only if it is short.
     """
     name, _, more = text.partition("\n")
     return textwrap.fill(name.rstrip(","), _SHORT) + (f"\n{more}" if 0 < len(more) <= _SHORT else "")

@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.figures.run import Run
 
-# Plot errors on a linear axis from 0 unless the largest exceeds the smallest by more than this factor.
+# Errors are plotted on a logarithmic axis only if the ratio of the largest to the smallest exceeds this
+# value. Otherwise the axis is linear and starts at 0.
 _WIDE = 100.0
 
 
@@ -152,7 +153,7 @@ def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
 
 
 def _scale(axes: Any, every: Sequence[Errors]) -> None:
-    """Use a logarithmic y axis if an error spans a wide range and is not an integer count."""
+    """Use a logarithmic y axis if some error curve spans a wide range and has non-integer values."""
     known = [errors.values[errors.values > 0] for errors in every]
     if any(y.size and y.max() > _WIDE * y.min() and (y % 1.0).any() for y in known):
         axes.set_yscale("log")
@@ -169,7 +170,7 @@ def _messages_a_round(run: Run) -> float:
         return run.result.messages / run.result.rounds
     there = {agent for part in run.result.components for agent in part.agents} or set(run.loaded.agents)
     graph = run.loaded.graph
-    # Count a one-way link in both directions, because control messages travel against its direction.
+    # Count a one-way link in both directions, because control messages also travel in the reverse direction.
     links = {pair for a, b in graph.edges for pair in ((a, b), (b, a))}
     return float(sum(a in there and b in there for a, b in links))
 
@@ -242,7 +243,8 @@ def _certified(axes: Any, run: Run) -> list[Label]:
 def _promise(axes: Any, run: Run, x: float) -> None:
     tolerance = run.result.numbers.get("tolerance")
     if not tolerance:
-        # Some runs have no tolerance to draw, because their result must be exact or merely lie in a range.
+        # Some runs have no error tolerance to draw. Their result must either be exact or only lie within a
+        # given range.
         return
     promised = run.result.numbers.get("guaranteed", True)
     word = "tolerance" if promised else "tolerance (not guaranteed)"

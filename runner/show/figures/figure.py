@@ -83,8 +83,8 @@ def overview(run: Run) -> tuple[str, ...]:
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
     first = run.quantities[0]
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
-    # A per-link quantity needs no panel of its own if its correct values are known, because the convergence
-    # panel already plots its error.
+    # If the correct values of a per-link quantity are known, the convergence panel already plots its error.
+    # Only the other per-link quantities need a panel of their own.
     links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
 

@@ -157,7 +157,9 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
 
 
 def _norm(values: Sequence[dict[str, float]]) -> Any:
-    """Return the colour normalisation: linear, or logarithmic above the median if there are outliers."""
+    """Return the matplotlib norm that maps values to colours. It is normally linear. If there are
+    outliers, it is logarithmic for values above the median.
+    """
     colors = importlib.import_module("matplotlib.colors")
     every = np.array([x for each in values for x in each.values()] or [0.0])
     low, high = float(every.min()), float(every.max())

@@ -168,7 +168,7 @@ def shows_targets(series: Series) -> bool:
 
 
 def _targets(axes: Any, series: Series) -> None:
-    """Mark, at the last round, the values that the lines should converge to."""
+    """Draw markers at the values that the lines should converge to. They are placed at the last round."""
     if shows_targets(series):
         wanted = np.unique(series.targets[np.isfinite(series.targets)])
         x = np.full(wanted.size, series.rounds[-1])

@@ -66,7 +66,8 @@ def plot(
                 raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
             if len(asked) > 1:
                 raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
-            # Choose one panel for the caller's axes. Avoid "outcome" if possible, since it may need several.
+            # The caller's axes can hold only one plot. Avoid the "outcome" panel if possible, because it may
+            # consist of several plots.
             shown = min(asked or figure._default_panels(opened), key=lambda name: name == "outcome")
             figure.draw_on(ax, opened, shown, agents=agents, nodes=nodes)
             return ax

@@ -81,7 +81,9 @@ class Run:
 
     @property
     def unit(self) -> str:
-        """The unit of the x axis: rounds, or each agent's own ticks in asynchronous mode."""
+        """The unit of the x axis: "round", or "tick" in asynchronous mode. A tick is one step of an
+        individual agent.
+        """
         return "tick" if self.result.synchrony == "free" else "round"
 
     @cached_property
@@ -89,8 +91,8 @@ class Run:
         """The first round after the agents' setup phase. It is detected as the first round with a recorded
         value of a plotted quantity, such as the allocation.
         """
-        # An unfinished run also lists measurements from the setup phase as quantities. Those would place the
-        # end of setup too early, so use only the first quantity of such a run.
+        # The quantities of an unfinished run include measurements from the setup phase, which would make
+        # setup appear to end too early. So for an unfinished run, use only the first quantity.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))

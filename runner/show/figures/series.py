@@ -83,7 +83,7 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
     count = values.shape[2]
     nothing = [math.nan] * count
     # A protocol may record a vector of a different length than its final result. The expected final values
-    # (targets) then do not fit the recorded ones, so ignore them.
+    # (targets) then have the wrong length for the recorded vector, so ignore those targets.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
     targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
     entries = run.result.presentation.get("names", {}).get(quantity.each, ())

@@ -43,7 +43,8 @@ class _RunningTotals:
         # Two kinds of ledger entry are not final yet: the latest KEPT entries, which the agent may replace
         # after a restart, and unconfirmed entries, which may change at any time.
         settled, recent = newest - KEPT, []
-        if self._next is not None and self._next > settled + 1:  # the clock was set back
+        # Decision numbers went backwards because the clock was set back, so recompute the totals.
+        if self._next is not None and self._next > settled + 1:
             self._final, self._unconfirmed, self._next = Totals(), [], None
         final, unconfirmed = copy.copy(self._final), []
         earlier = filter(None, map(ledger.get, self._unconfirmed))
@@ -93,8 +94,9 @@ class LedgerView:
         try:
             with self._lock, Ledger.read(file) as ledger:
                 found = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
-                # The version need not hash older ledger entries. They change only when a decision's outcome
-                # arrives late, and that also changes the totals, which are hashed.
+                # The version is a hash that tells the browser whether the data has changed. It can omit older
+                # ledger entries: they change only when a decision's outcome arrives late, and that also
+                # changes the totals, which the hash includes.
                 version = take_fingerprint(found, intervals)
                 if version == known:
                     return None

@@ -1,4 +1,4 @@
-"""The page server subprocess of ``vicinal run --page``.
+"""The subprocess that serves a run's web page for ``vicinal run --page``.
 
 A virtual-time run keeps its own process too busy to answer browsers. The parent opens the socket, so the URL
 is known and a port conflict is reported before the run starts. The subprocess exits when its standard input
@@ -25,7 +25,7 @@ from vicinal.runner.show.page.server import MISSING, address_of, listen, serve
 if TYPE_CHECKING:
     from types import TracebackType
 
-# Seconds between checks for the start of the run.
+# Seconds between two checks of whether the run has started.
 LOOK_EVERY = 0.05
 
 
@@ -54,7 +54,8 @@ class PageProcess:
 
     def stay(self) -> None:
         """Print the URL and keep serving until Ctrl-C."""
-        with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C may arrive right after the message
+        # Print inside this block, because the user may press Ctrl-C as soon as the URL appears.
+        with contextlib.suppress(KeyboardInterrupt):
             sys.stderr.write(f"page: {self.url} is served until Ctrl-C\n")
             self._process.wait()
 

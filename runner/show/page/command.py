@@ -230,7 +230,7 @@ def newest(path: Path) -> Path:
 def beside(
     arguments: argparse.Namespace, name: str, run: Callable[[], int], say: Callable[[object, int], int]
 ) -> int:
-    """Execute a run and serve its page until Ctrl-C, even if the run fails.
+    """Execute a run while serving its web page. Keep serving the page until Ctrl-C, even if the run fails.
 
     Args:
         arguments: the arguments of ``vicinal run``. ``out`` is set if it is missing.

@@ -105,8 +105,8 @@ class Follower:
             self._conclude()
 
     def _took(self, outcome: dict[str, Any] | None) -> None:
-        """Keep the run's result or failure, given as JSON data, and derive the pass/fail summary that the
-        web page shows.
+        """Store ``outcome``, the JSON data of the run's result or failure. Derive from it the pass/fail
+        summary that the web page shows.
         """
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
@@ -191,7 +191,7 @@ class Follower:
         if len(complete):
             frames = self._frames()
             self._load(frames, complete)
-            # A new generation number makes browsers reload all measurements.
+            # Increase the data's version number (generation), so that browsers reload all measurements.
             frames.generation += self.frames.generation
             self.frames = frames
         self.events = self._happened()
@@ -219,7 +219,7 @@ class Follower:
 
     @property
     def _silent(self) -> bool:
-        """Whether it is normal for this run to have ended without per-round measurements.
+        """Whether this run has finished and is not expected to have any per-round measurements.
 
         This holds if the run has a result, and recording is off or the mechanism need not record anything.
         """
@@ -228,8 +228,8 @@ class Follower:
         return self.result is not None and nothing
 
     def _load_end(self, frames: Frames, result: Result) -> None:
-        """Give the web page the agents' final values as its only data point. This is for runs that recorded
-        no measurements.
+        """Store the agents' final values as the only data point to plot. This is used for runs that
+        recorded no measurements.
         """
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
         times = np.array([(scenes.began(self.scene.meta) or 0.0) + result.seconds])
@@ -297,8 +297,8 @@ class Follower:
             if source.channel == topics.TELEMETRY:
                 batch = decode_batch(payload, source.src)
                 if self.states[number] == _STATES[status.JOIN]:
-                    # Agents that run as a group in one process publish no individual state changes, so treat
-                    # an agent as up once its telemetry arrives.
+                    # Agents that run as a group in one process do not publish their individual state changes.
+                    # So treat an agent as running once its telemetry arrives.
                     self.states[number] = _STATES[status.UP]
                     self.version += 1
                 self.frames.add(
@@ -335,8 +335,8 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-            # In a multi-stage game the page shows one stage at a time, so report the quantity's value in the
-            # last stage.
+            # In a multi-stage game the page shows one stage at a time, so report only the value from the last
+            # stage.
             if quantity.each == "stage" and own:
                 columns.setdefault(agent, {})[quantity.name] = own[-1]
                 continue

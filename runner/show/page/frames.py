@@ -101,7 +101,7 @@ class Frames:
         self.times = np.full(shape, np.nan)
         self._round = np.full(shape, -1, np.int64)  # The latest round stored for each frame and agent.
         self.stride, self.used = 1, 0
-        self.latest = np.full(len(self.agents), -1, np.int64)  # each agent's newest round
+        self.latest = np.full(len(self.agents), -1, np.int64)  # the latest round stored for each agent
         self._dirty: tuple[int, int] | None = None
         self.generation += 1
 
@@ -178,7 +178,8 @@ class Frames:
                 if f"{name}.0" not in self.values:
                     self._known(name)
             for name, (_, values) in (self._error(number, columns) | columns).items():
-                # With a single good, the measurement may be stored as "NAME" or as "NAME.0". Update either.
+                # With a single good, the measurement may be stored as "NAME" or as "NAME.0". Update whichever
+                # exists.
                 for series in self.values.keys() & {name, f"{name}.0"}:
                     self.values[series][frame, number] = values[0]
 
@@ -214,8 +215,8 @@ class Frames:
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
             if facts is not None and np.array_equal(own, facts):
-                # Do not plot constants. The number of agents is itself recorded as a constant, so any
-                # measurement recorded in exactly the same rounds is taken to be one too.
+                # Do not plot constants. The number of agents is known to be a constant, so treat a
+                # measurement as a constant if it was recorded in exactly the same rounds as that number.
                 continue
             if _UNSHOWN.match(name) or not self._known(name):
                 continue
@@ -258,8 +259,9 @@ class Frames:
         if name in self.values:
             return True
         if len(self.names) >= MOST_SERIES:
-            # The limit on plotted series is reached. Make room by dropping the last entry of the longest
-            # vector measurement, so that one vector cannot displace all other series.
+            # The page already plots the maximum number of series. Each entry of a vector measurement is one
+            # series, so make room by dropping the last entry of the longest vector. This keeps one vector
+            # from displacing all other series.
             last = max(self.names, key=lambda other: _rank(other)[2])
             if _rank(last)[2] <= _rank(name)[2]:
                 return False

@@ -40,7 +40,7 @@ def runs_in(folder: Path) -> list[Path]:
 
 
 class Gallery:
-    """The runs in a folder.
+    """The runs in a folder, which the web page lists and opens on demand.
 
     Args:
         folder: the folder. Runs may be added to it while it is being served.

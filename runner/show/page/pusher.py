@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from vicinal.runner.show.page.follow import Follower
     from vicinal.runner.show.page.frames import Frames
 
-# Seconds between updates. Above MANY agents an update is 100 kB or more, so the longer interval applies.
+# Seconds between updates to the browser. Runs with more than MANY agents use the longer interval,
+# PUSH_EVERY_MANY, because each of their updates is 100 kB or more.
 PUSH_EVERY, PUSH_EVERY_MANY, MANY = 1 / 11, 1 / 5, 200
 # A browser that falls this many updates behind is told to reload all data.
 BEHIND = 30

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies import LoadedScenario
 
-# In a run with more agents than this, only the recorded agents are drawn.
+# If a run has more agents than this, the web page draws only the agents whose measurements are recorded.
 MOST_AGENTS = 2000
 # The page shows a live run's distance from the optimum only up to this many agents, because computing the
 # optimum may require solving a convex program.
@@ -104,7 +104,8 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     ]
     wanted = _wanted(loaded)
     aim = _aim(wanted)
-    # Name what the run converges to. Call it just "the outcome" if it cannot be computed in advance.
+    # Choose a label for the values that the run should converge to. Use the generic label "the outcome" if
+    # those values cannot be computed in advance.
     target = wanted.target if wanted is not None else "the outcome"
     rules, spec = loaded.contract(), loaded.spec
     legend = loaded.environment.legend(loaded.game())
@@ -121,8 +122,8 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "mechanism": " ".join(filter(None, (rules["mechanism"], rules.get("primitive")))),
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
-        # Omit a tolerance that is relative to the agents' inputs. Its absolute value is known only once the
-        # run has a result.
+        # Omit the stopping tolerance if it is relative to the size of the agents' inputs. It can be converted
+        # to an absolute tolerance only once the run has a result.
         "tolerance": None if stopping.get("relative") else stopping.get("tolerance"),
         # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic
         # axis cannot show.
@@ -239,8 +240,8 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     if outcome is None or "failed" in outcome:
         return None
     # If the mechanism's code was not imported, the page cannot compute the run's checks and plotted
-    # quantities, and reads them from the run directory. They are saved only when the run ends, so load the
-    # directory again now.
+    # quantities. It reads them from the run directory instead. They are saved there only when the run ends,
+    # so load the directory again now.
     loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 

@@ -55,8 +55,8 @@ def listen(host: str, port: int) -> socket.socket:
         UserError: if the port is in use or binding it is not permitted.
     """
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does. On Windows, the option
-    # would allow two servers on one port.
+    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does. Do not set the option on
+    # Windows, where it would let two servers share one port.
     if is_posix():
         made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:

@@ -59,7 +59,9 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
 
 
 def _efficiency(result: Result) -> Iterator[str]:
-    """Yield the measured efficiency of a mechanism that does not guarantee the optimum."""
+    """Yield a summary line with the run's measured efficiency, if the mechanism does not guarantee an
+    optimal outcome.
+    """
     for check in result.checks:
         if check.name == "efficiency" and check.verdict == "does not apply" and check.value:
             yield check.reason
@@ -148,7 +150,9 @@ def _payments(taxes: Mapping[str, float], labels: Mapping[str, str]) -> Iterator
 
 
 def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, Any]]:
-    """Return the display metadata of the per-agent quantities, keyed by measurement name."""
+    """Return the display settings, such as title and unit, of each per-agent quantity, keyed by
+    measurement name.
+    """
     return {
         quantity.name: {
             "title": quantity.title,
@@ -182,7 +186,8 @@ def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
             every = max(1, math.ceil(values.size / MOST_NUMBERS))
             keep = np.unique(np.append(np.arange(0, len(rounds), every), len(rounds) - 1))
             rounds, values = rounds[keep].tolist(), values[keep].tolist()
-            if all(quantity.values.get(name) for name in names):  # end the curves at the final values
+            # Make each curve end at its value in the run's result.
+            if all(quantity.values.get(name) for name in names):
                 before = sum(round_ < result.rounds - 1 for round_ in rounds)
                 rounds = [*rounds[:before], result.rounds - 1]
                 values = [*values[:before], [quantity.values[name][0] for name in names]]
