@@ -52,8 +52,8 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """Locate every agent's demand in the matrix that stacks the messages from this agent's neighbours.
-    Return two arrays of row indices: the rows to decode, and the rows to relay.
+    """Find the rows that hold each agent's demand in the neighbours' messages, which are stacked into one
+    matrix. Return two arrays of row indices: one for decoding the demands, and one for relaying them.
 
     For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
     that this agent's proxy of r must relay.
@@ -66,7 +66,8 @@ def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp
     repeated = proxies.copy()
     for k, r in enumerate(routes.agents):
         if r in start:
-            # A neighbour's demand is received first-hand, so relay the original instead of a copy.
+            # Agent r is a neighbour and sends its demand directly, so relay that demand instead of a copy of
+            # it.
             repeated[k] = start[r]
     return proxies, repeated
 
@@ -201,7 +202,7 @@ class Proxies(ABC):
         return self.size(reply - message)
 
     def size(self, message: Matrix) -> float:
-        """Return the maximum norm of a message."""
+        """Return the largest absolute value in a message (its infinity norm)."""
         return float(np.abs(message).max())
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
@@ -212,7 +213,8 @@ class Proxies(ABC):
 
 
 def equilibrium_message(routes: Routes, demands: Matrix, xi: float) -> Matrix:
-    """Return one agent's Nash message, given all equilibrium demands. Only tests and checks use this.
+    """Return the message that one agent sends at the Nash equilibrium, given all agents' equilibrium
+    demands. Only tests and checks use this function.
 
     q_i^r = xi^d(i,r) y_r and q_i^i = xi y_i, (4.44) and (4.55).
 

@@ -67,8 +67,8 @@ def _stiffness(routes: Routes, eps: float, delta: float, h: float) -> float:
 
 
 def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """Return how strongly an agent's best-response demand reacts to changes in the messages, as the absolute
-    row sum of its Jacobian.
+    """Return how strongly an agent's best-response demand reacts to changes in the messages. The result is
+    the sum of the absolute values of the demand's partial derivatives.
 
     This is L_i(h) in the module docstring. Here h = -v'' > 0 is the curvature, delta > 0 the price scale, and
     xi = 1 - eps the damping.
@@ -99,7 +99,8 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """Return a price scale at which best response contracts for all utilities with curvatures up to ``high``.
+    """Return a price scale (delta) that makes repeated best response a contraction. The value works for
+    every utility whose curvature is at most ``high``.
 
     For N agents it is high / (2N) plus a margin.
     """
@@ -115,8 +116,8 @@ def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool 
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return the ratio R_i with which the thesis' proof tests convergence for agent i. The ratios of all
-    agents determine the damping factor and the price scale.
+    """Return agent i's ratio R_i, a quantity from the convergence proof in the thesis. The damping factor
+    and the price scale are computed from the ratios of all agents.
 
     R_i = C_i / D_i, or 0 if D_i <= 0; see the proof of Theorem 5.5 (thesis (4.80), (4.82)).
 

@@ -70,8 +70,9 @@ class PublicGoods(Proxies):
             raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
         # The derivative of the public good's level with respect to this agent's demand.
         self.slope = np.full(features, 1.0 / self.agents)
-        # An agent pays a quadratic penalty if its demand differs from a neighbour's copy of that demand. The
-        # marginal penalty per unit of the public good is this coefficient times the difference.
+        # An agent pays a quadratic penalty if its demand differs from a neighbour's copy of that demand. This
+        # coefficient times the difference is the penalty's derivative with respect to the level of the public
+        # good.
         self._anchor = self.agents * delta * xi**2
 
     def price(self, view: ProxyView) -> Vector:
@@ -99,18 +100,18 @@ class PublicGoods(Proxies):
         return np.asarray((price * allocation).sum(axis=-1))
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
-        that demand.
+        """Return the tax penalty for a demand that differs from a neighbour's copy of it. The penalty is
+        proportional to the squared difference.
         """
         unechoed = np.square(self.xi * (view.own - demand))
-        if np.ndim(self.delta):  # the price search uses a separate price scale delta for each feature
+        if np.ndim(self.delta):  # during a price search, each feature of the good has its own delta
             return np.asarray((self.delta / 2.0 * unechoed).sum(axis=-1))
         return np.asarray(self.delta / 2.0 * unechoed.sum(axis=-1))
 
 
 def equilibrium_demands(allocation: Vector, prices: Matrix, delta: float) -> Matrix:
-    """Return all agents' equilibrium demands, given the optimal level of the public good and their personal
-    prices.
+    """Return all agents' equilibrium demands, given the optimal level of the public good and each agent's
+    personal price for it.
 
     They are y_i = x* + mu_i*/(delta N) (thesis (4.59)).
 

@@ -36,8 +36,8 @@ def _stopping(agents: int, rng: random.Random) -> Rules:
     """Sample stopping settings that suit this number of agents."""
     stopping: Rules = {"rule": "counters", "tolerance": rng.choice((0.3, 0.5)), "scale": None}
     if agents > 31:
-        # A ring of 100 agents has a contraction bound of 0.998 and needs hundreds of rounds. A few rounds
-        # test the message handling just as well, so only small graphs run to convergence.
+        # Only small graphs run to convergence. A ring of 100 agents would need hundreds of rounds (its
+        # contraction bound is 0.998), and a few rounds test the message handling just as well.
         stopping["max_rounds"] = rng.randint(5, 30)
     elif agents <= 10:
         stopping["tolerance"] = rng.choice((1e-1, 1e-2, 1e-3))
@@ -171,8 +171,8 @@ def share_of(rules: Mapping[str, Any]) -> float:
 
 
 def nobody_early(play_rounds: int, hops: int, records: Records, share: float) -> Iterator[str]:
-    """Yield an error message if the agents stopped too early. All must have converged 2D rounds before the
-    stop, where D (``hops``) is the network's diameter.
+    """Yield an error message if the agents stopped too early. If D is the network's diameter (``hops``),
+    every agent must already have converged 2 * D rounds before the run stops.
 
     Detecting convergence takes D rounds, and announcing the stop takes D more. On a tree, D is its depth.
     """

@@ -1,4 +1,6 @@
-"""Deviating strategies for the best-response mechanisms: private goods, public goods and summary."""
+"""Strategies for agents that deviate from playing best responses. They apply to the private-goods,
+public-goods and "summary" mechanisms.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,8 @@ class _Deviation(Conduct):
         seen = StrategyContext(self.agent, round_, price, true, seat.public)
         extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
         # For a public good, an agent asks for more by overstating its marginal value instead of its demand.
-        # Marginal value falls with quantity, so the agent reports its value at a smaller quantity.
+        # Marginal value falls with quantity, so the agent overstates it by evaluating it at a smaller
+        # quantity than the proposed one.
         return np.asarray(
             claimed.gradient(candidate - extra) if seat.public else np.clip(wanted + extra, *bounds_of(true))
         )

@@ -20,15 +20,15 @@ if TYPE_CHECKING:
 
 
 def fits(part: AgentConfig) -> bool:
-    """Return whether the function ``block`` can run this agent. The agent must have neighbours, and must
-    need to know nothing about the graph but its size and diameter.
+    """Return whether ``block``, which runs all agents in one process, supports this agent. The agent must
+    have neighbours, and its protocol may use only the size and diameter of the graph.
     """
     return bool(part.rules["truth"] == "dominant" and part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> None:
-    """Return None to declare no bound on the message size. A process that hosts several agents then runs
-    each one's own protocol instead of the vectorised implementation.
+    """Return None to declare no bound on the message size. Without a bound, a process that hosts several
+    agents does not use the vectorised implementation, and runs each agent's protocol separately.
     """
 
 

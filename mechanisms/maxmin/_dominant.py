@@ -83,8 +83,8 @@ def fill(
 
 
 def _level(users: Sequence[tuple[float, float | None]]) -> float:
-    """Return how high the dominant shares of a link's users can rise together before the link is full. Shares
-    that are already final do not rise. Return ``UNLIMITED`` if all are final.
+    """Return the dominant share at which a link becomes full if the shares of its users rise together.
+    Shares that are already final stay fixed. Return ``UNLIMITED`` if all shares are final.
     """
     rising = math.fsum(rate for rate, share in users if share is None)
     taken = math.fsum(rate * share for rate, share in users if share is not None)

@@ -1,5 +1,5 @@
-"""The maxmin protocol. Agents report the links that they need, and then find the smallest capacity per user
-of any link by flooding.
+"""The maxmin protocol. Agents report the links that they need. They then use flooding to find the minimum,
+over all links, of capacity divided by number of users.
 """
 
 from __future__ import annotations

@@ -88,8 +88,8 @@ class Maxmin(Mechanism):
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Mapping[str, Any]) -> bool:
-        """Return True to allow runs without measurements: this protocol does not iterate, so it
-        records none.
+        """Return True, which declares that a run may record no measurements. The maxmin protocol does not
+        iterate, so it has none to record.
         """
         return True
 

@@ -20,13 +20,14 @@ if TYPE_CHECKING:
 
 
 class LinksAdapter(StandingAdapter):
-    """The adapter that runs a link-sharing mechanism repeatedly. Each member's private input is its
-    utility as a function of its rate. Its fallback share is the capacity of each link that it may use if
-    no decision is reached.
+    """The adapter that runs a link-sharing mechanism repeatedly. A member's private input is its utility
+    as a function of its rate. A member's fallback share says how much of each link it may use if the
+    members fail to agree on an allocation.
     """
 
     private_keys = ("valuations",)
-    # The error bound is the square root of a duality gap, so only half of a double's digits are accurate.
+    # The bound on the allocation error is the square root of a duality gap. It can therefore confirm only
+    # about half of the digits of a double.
     resolution = 1e-7
 
     def check_public(self) -> None:
@@ -36,8 +37,9 @@ class LinksAdapter(StandingAdapter):
             raise invalid("fallback", "given", expected)
 
     def describe_terms(self) -> dict[str, Any]:
-        # If the members have fallback shares, they announce their routes in each decision. They then need to
-        # agree beforehand only on the link capacities, which do not change when a new member joins.
+        # If members have fallback shares (default allocations), they announce their routes every time the
+        # mechanism runs. They then need to agree beforehand only on the link capacities, which do not change
+        # when a new member joins.
         return {"links": self.list_capacities()} if self.network.pooled else super().describe_terms()
 
     def list_capacities(self) -> dict[str, float]:

@@ -41,7 +41,8 @@ _ROUNDING = 4 * sys.float_info.epsilon
 
 
 class LinksBid(Bid):
-    """The protocol that one member runs in one decision on how to share links among unicast flows.
+    """One member's protocol for a single allocation decision, which divides link capacities among unicast
+    flows.
 
     Args:
         route: the capacity of each link that one unit of the member's rate takes; 0 for unused links.
@@ -89,7 +90,9 @@ class LinksBid(Bid):
     def _allocate(
         self, config: AgentConfig, pool: Array, route: Array
     ) -> Generator[Say, Heard, tuple[float, list[float], bool]]:
-        """Run the mechanism. Return this member's rate, its price of each link, and whether it converged."""
+        """Run the mechanism. Return this member's rate, the price that it proposed for each link, and
+        whether the run converged.
+        """
         me, near, adapter = config.agent, config.in_neighbours, self._adapter
         diameter = (yield from survey(me)).diameter
         accepts = shapes.row(shapes.many(shapes.AMOUNT, len(pool), len(pool)), shapes.IDS)
@@ -137,7 +140,7 @@ def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[flo
 
 
 class _Response:
-    """A member's optimal rate at a given price, with bounds on how much surplus (utility minus payment)
+    """A member's optimal rate at a given price. The methods bound how much surplus (utility minus payment)
     the member loses at other rates.
 
     The bounds use only slopes, because differences of utilities would be lost in rounding.
@@ -155,15 +158,15 @@ class _Response:
         return distance and distance * abs(self._utility.slope(rate) - self._price)
 
     def bound_rate(self, loss: float, end: float) -> float:
-        """Bound how far the rate can move from its optimum towards ``end`` before the member loses more
-        than ``loss`` of its surplus. Return the rate at that bound.
+        """Return a bound on how far the rate can move from its optimum towards ``end``. Beyond the
+        returned rate, the member loses more than ``loss`` in surplus (utility minus payment).
         """
         near, far = self._best, end
         for _ in range(60 if near != far else 0):
             rate = (near + far) / 2
             halfway = (self._best + rate) / 2
-            # The surplus is concave. Between ``halfway`` and ``rate``, it therefore falls by at least their
-            # distance times the magnitude of its slope at ``halfway``.
+            # The surplus is concave, so it falls ever more steeply. From ``halfway`` to ``rate`` it falls by
+            # at least abs(rate - halfway) * abs(its slope at halfway).
             if (rate - halfway) * (self._price - self._utility.slope(halfway)) > loss:
                 far = rate
             else:

@@ -31,7 +31,8 @@ class Unicast(Mechanism):
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism
-    # The protocol's import path is left empty, because ``interface.registry`` looks it up by mechanism name.
+    # The import path can be empty here, because ``interface.registry`` finds the protocol by the mechanism's
+    # name.
     protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import GapContribution
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# An agent's message ends with this many numbers that only determine the step size of price updates. Cheating
-# strategies leave them unchanged. The price rule "newton" adds one more.
+# The number of trailing values in an agent's message that serve only to set the step size of price updates.
+# The price rule "newton" adds one more such value. Cheating strategies leave these values unchanged.
 _TAIL = 2
 
 
@@ -45,14 +45,15 @@ def quoting(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
 
 
 def prices_in(contract: NetworkContract, quote: Quote) -> int:
-    """Return how many numbers in a quote are prices. The others are the demand and, in unicast and multicast,
-    the guess of the demand scaling factor.
+    """Return how many numbers in an agent's message about a link are prices. The others are the demand
+    and, in unicast and multicast, the guess of the demand scaling factor.
     """
     return len(quote) - 1 - isinstance(contract, UnicastContract | MulticastContract)
 
 
 class DeviatingTaker(Taker):
-    """A price taker that alters its quotes according to a strategy, but updates link prices honestly.
+    """A price taker that alters its demand and proposed prices according to a strategy, but updates link
+    prices honestly.
 
     Args:
         honest: the honest behaviour to wrap.
@@ -122,11 +123,11 @@ class DeviatingTaker(Taker):
         self.inner.follow(dynamics)
 
     def read(self, tables: Tables) -> Any:
-        """Preprocess the quotes received on each link as an honest agent does."""
+        """Preprocess the demands and prices received for each link, as an honest agent does."""
         return self.inner.read(tables)
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the link summaries that an honest agent would flood for a Newton step."""
+        """Return the data about each link that an honest agent would flood for a Newton price update."""
         return self.inner.summaries(tables)
 
     def accepts(self, name: str, packed: Any) -> bool:
@@ -178,8 +179,8 @@ class ReportedValuation:
 
     @property
     def increasing(self) -> bool:
-        """Whether the misreported valuation is known to increase: the true one does, and ``shift``
-        is >= 0.
+        """Whether the misreported valuation is known to be increasing. That is the case if the true
+        valuation is increasing and ``shift`` is >= 0.
         """
         return self.true.increasing and self.lie.shift >= 0.0
 

@@ -1,4 +1,6 @@
-"""Price searches and progress monitors that make every market converge or report a stall."""
+"""The search for a market-clearing price, and the detection of stalled progress. Together they ensure that
+every run either converges or reports a stall.
+"""
 
 from __future__ import annotations
 

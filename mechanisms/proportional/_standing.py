@@ -34,7 +34,8 @@ _CURVES = ("valuation", "cost")
 
 class MarketAdapter(StandingAdapter):
     """The adapter that runs a two-sided market repeatedly. A player's private input is either a valuation
-    or a cost function, so a player can switch between buying and selling from one decision to the next.
+    or a cost function, so a player can switch between buying and selling from one run of the market to the
+    next.
     """
 
     private_keys = ("valuations", "costs", "consumers", "suppliers")
@@ -63,7 +64,7 @@ class MarketAdapter(StandingAdapter):
             return {"role": RESOURCE}
         own = _given(self.vary({"environment.players": {member: dict(values)}}).environment, [member])[member]
         check_defaults({member: own}, self.spec.defaults)
-        # Validate a valuation only up to the amount 1 for now, because the total supply is not yet known.
+        # The total supply is not yet known, so validate the valuation only for amounts from 0 to 1.
         # ``_MarketBid.play`` validates it again once the participants have been counted.
         checked_curve(member, own, 1.0, "input")
         covered = self.rules.get("guarantee") and own["role"] == SUPPLIER

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Curve(Protocol):
-    """A valuation or cost function. A custom class must implement these two methods."""
+    """A valuation or cost function. A custom class must implement the methods ``value`` and ``slope``."""
 
     def value(self, x: float) -> float:
         """Return the value or cost of an amount x >= 0."""

@@ -163,8 +163,8 @@ class _BidAggregator:
 
 
 def _noting(protocol: Protocol, measured: Mapping[str, float]) -> Generator[Say, Heard, Any]:
-    """Run a sub-protocol, but record the caller's measurements (``measured``) in place of its own. They are
-    recorded once, with the first message.
+    """Run a sub-protocol, but record ``measured`` instead of the sub-protocol's own measurements.
+    ``measured`` is attached only to the first message.
     """
     say, noted = next(protocol), measured or None
     while True:

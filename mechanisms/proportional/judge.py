@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
 # The allowed rounding error between total consumption and total supply, relative to total capacity.
 ROUNDING = 1e-12
-# Errors in money are measured relative to the price, but the price can be zero if supply costs nothing. The
-# divisor is therefore at least this fraction of the optimal welfare.
+# Errors in money are divided by a scale that is proportional to the price. The price can be 0 if supply costs
+# nothing, so the scale is kept at or above this fraction of the optimal welfare.
 _NEGLIGIBLE = 1e-8
 
 

@@ -203,7 +203,7 @@ def safeguards(spec: Scenario) -> Rules:
 
 
 def refuse_capacities(game: Game) -> Precheck | None:
-    """Check that the smallest supplier capacity is not lost to rounding when bids are summed. Return a
+    """Check that no supplier's capacity is so small that rounding would hide it in the sum of bids. Return a
     ``Precheck`` that refuses the run if capacities differ too much, and None otherwise.
     """
     capacities = {i: own.get("capacity", 1.0) for i, own in game.private.items() if "cost" in own}

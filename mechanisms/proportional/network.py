@@ -1,4 +1,5 @@
-"""The market protocol on a network. Each edge is a separate market, whose agent posts its price.
+"""The market protocol on a network. Each edge is a separate market, with one agent that posts the edge's
+price.
 
 Bidding rounds work as in ``vicinal.mechanisms.proportional.agent``. Consumers bid on all edges of their
 routes at once, and each supplier serves one edge. An edge without consumer bids is closed and supplies
@@ -79,7 +80,7 @@ class NetworkMarketResult:
 
 @dataclass(slots=True)
 class _Trader:
-    """A player's desired amounts at the posted prices and the corresponding bids, by edge."""
+    """The amounts that a player wants at the posted prices, and its bids for them. Both are keyed by edge."""
 
     wanted: dict[str, float] = field(default_factory=dict)
     bids: dict[str, float] = field(default_factory=dict)
@@ -210,8 +211,9 @@ class Buyer:
         return self.sender.flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the consumer's true payoff from misreporting, with the other players' bids fixed. ``claim``
-        turns its true valuation into a false one, for which it then bids optimally.
+        """Return the consumer's true payoff from misreporting, with the other players' bids fixed.
+        ``claim`` maps the true valuation to a false one. The consumer bids as if the false one were its
+        valuation.
         """
         claimed = replace(self.sender, curve=claim(self.sender.curve))
         return self.sender.payoff(claimed.best(others), others)
@@ -250,8 +252,9 @@ class Seller:
         return regret(self.side, bids[self.edge], others[self.edge]) if others[self.edge] > 0.0 else 0.0
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the supplier's true payoff from misreporting, with the other players' bids fixed. ``claim``
-        turns its true cost function into a false one, for which it then bids optimally.
+        """Return the supplier's true payoff from misreporting, with the other players' bids fixed.
+        ``claim`` maps the true cost function to a false one. The supplier bids as if the false one were
+        its cost.
         """
         rest = others[self.edge]
         bid = replace(self.side, curve=claim(self.side.curve)).best(rest) if rest > 0.0 else None

@@ -19,20 +19,21 @@ Dynamics = Literal["cournot", "exponential", "k10"]
 MECHANISMS: tuple[Mechanism, ...] = ("private-goods", "public-goods")
 GRAPHS: tuple[Graph, ...] = ("tree", "er")
 DYNAMICS: tuple[Dynamics, ...] = ("cournot", "exponential", "k10")
-# The dynamics used in the thesis. Cournot best response is added as a baseline.
+# The learning dynamics that the thesis uses. The reproduction also runs Cournot best response, as a baseline.
 OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 
 # Each seed determines a random graph and the utilities' coefficients (theta is sampled first, then sigma).
 # The reference round counts in ``published`` use the same seeds.
 SEEDS = range(5)
-# The thesis does not publish its random graph. This seed generates a graph that reproduces all four values
-# that Table 1 of the thesis lists for the unpublished graph.
+# The thesis does not publish its random graph, but its Table 1 lists four values that depend on that graph.
+# The graph generated from this seed reproduces all four.
 WITNESS = 8
 
 # A run ends when the messages are within this Euclidean distance of the Nash equilibrium. The thesis compares
 # runs at the same distance.
 TOLERANCES: dict[Mechanism, float] = {"private-goods": 1e-3, "public-goods": 1e-5}
-# The limit on rounds of play. Instances that need more are reported as not having reached the tolerance.
+# The maximum number of rounds of play. A run that needs more is reported as not having converged to its
+# tolerance.
 LIMIT = 60_000
 
 _SCENARIOS: dict[tuple[Mechanism, Graph], str] = {
@@ -76,7 +77,7 @@ class GoodsCase:
 
     @property
     def tolerance(self) -> float:
-        """Absolute distance from the Nash message at which the run ends."""
+        """The run ends when the messages are within this absolute distance of the Nash equilibrium."""
         return TOLERANCES[self.mechanism]
 
     def scenario(self, *overrides: str) -> LoadedScenario:
@@ -99,8 +100,8 @@ class GoodsCase:
 
 
 def cases(seeds: Iterable[int], *, quick: bool = False) -> list[GoodsCase]:
-    """Return the runs needed for Figures 12 to 15 of the thesis, plus one run per seed with tuned parameters.
-    The slowest runs come first.
+    """Return the runs needed for Figures 12 to 15 of the thesis, plus one run per seed in which the
+    damping and price scale are tuned. The slowest runs come first.
 
     Args:
         seeds: the seeds of the instances.

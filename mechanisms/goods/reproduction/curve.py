@@ -52,8 +52,8 @@ class Curve:
 
     @property
     def relative(self) -> float | None:
-        """The messages' relative distance from the equilibrium when the run reached its tolerance, or None if
-        it never did.
+        """The relative distance of the messages from the equilibrium at the moment when the run converged
+        to its tolerance. None if the run did not converge.
 
         The 2-norm of the difference is divided by the 1-norm of the equilibrium messages.
         """

@@ -228,7 +228,9 @@ def _power(value: float) -> str:
 
 
 def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
-    """Write a curve's name along its lower part: on its right or, if ``below``, on its left."""
+    """Write a curve's name beside the lower part of the curve. The name goes on the left if ``below`` is
+    set, and otherwise on the right.
+    """
     x, y = _positive(curve, series)
     points = axes.transData.transform(np.column_stack([x, y]))
     bottom, top = axes.transAxes.transform([(0, 0), (0, 1)])[:, 1]

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.topologies import LoadedScenario
 
-# The case to run over the broker: 31 processes and about 230 rounds.
+# The experiment that is repeated over an MQTT broker. It needs 31 processes and about 230 rounds.
 PANEL = GoodsCase("public-goods", "tree", "exponential", 0)
 PROTOCOL = "vicinal.mechanisms.goods.reproduction.over_broker:traced"
 _SAID = "said"
@@ -43,8 +43,8 @@ def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     say: Say = next(protocol)
     before: Say | None = None
     while True:
-        # Record the previous message, because a round's measurements are attached to the next round's
-        # message.
+        # Record the previous message, not the current one. The measurements sent with a message describe the
+        # round before it.
         if say.record is not None and before is not None and before.kind.startswith("play"):
             said = before.body[0][:, 0].tolist()
             say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(said)}}

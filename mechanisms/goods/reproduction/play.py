@@ -1,4 +1,5 @@
-"""Execution of one case in lockstep, with an observer that measures the distance from the equilibrium.
+"""Run one experiment in a single process with synchronous rounds (lockstep). An observer measures how far
+the agents are from the equilibrium.
 
 The agents run their usual protocol: discovery, agreement on xi and delta, then play. Without faults, lockstep
 gives the same bits as every other way of running them. The agents are not instrumented; the observer reads
@@ -29,7 +30,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
     from vicinal.topologies import LoadedScenario
 
-    # A progress callback, called with the round of play, the initial distance and the current distance.
+    # A progress callback. It receives the round number, and the initial and current distances from the
+    # equilibrium.
     Watch = Callable[[int, float, float], None]
     from numpy.typing import NDArray
 
@@ -108,8 +110,9 @@ class Observer:
         self._first = max(self._first, self._off)
 
     def _begin(self, say: Say) -> None:
-        """Compute the equilibrium against which the run is measured. It depends on the damping factor and the
-        price scale, which an agent records when play begins.
+        """Compute the equilibrium against which the run is measured. The equilibrium depends on the
+        damping factor and the price scale. Both are read from the measurements that an agent records in
+        the first round of the game.
         """
         facts = say.record or {}
         self.xi, self.delta = facts["xi"], facts["delta"]
@@ -166,7 +169,8 @@ def kept(round_: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ReferenceEquilibrium:
-    """The equilibrium of a scenario under the agreed parameters, with agents in ascending order.
+    """A scenario's equilibrium, for the damping factor and price scale that the agents agreed on. The
+    arrays list the agents in ascending order of id.
 
     Attributes:
         message: the Nash message profile, shape (N, N+1, K).
@@ -199,7 +203,7 @@ class ReferenceEquilibrium:
         return cls(message, allocation, price)
 
     def off_message(self, messages: Array) -> float:
-        """Return the 2-norm distance of a message profile from the Nash profile."""
+        """Return the 2-norm distance of all agents' messages from their messages at the Nash equilibrium."""
         return float(np.linalg.norm((messages - self.message).ravel()))
 
     def off_allocation(self, allocation: Array) -> float:
@@ -207,7 +211,7 @@ class ReferenceEquilibrium:
         return float(np.linalg.norm((allocation - self.allocation).ravel()))
 
     def off_price(self, price: Array) -> float:
-        """Return the 2-norm distance of all agents' prices from the equilibrium prices, which are personal
-        for a public good.
+        """Return the 2-norm distance of all agents' prices from the equilibrium prices. For a public good,
+        each agent has its own equilibrium price.
         """
         return float(np.linalg.norm((price - self.price).ravel()))

@@ -1,1 +1,3 @@
-"""The distributed protocol of the network mechanisms, which replaces the coordinator of the papers."""
+"""The distributed protocol of the network mechanisms. It replaces the central coordinator that the
+published mechanisms assume.
+"""

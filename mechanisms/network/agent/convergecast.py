@@ -30,7 +30,7 @@ _MOST = 48
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """An agent's position in the spanning tree of a channel (the agents that share one link).
+    """An agent's position in the spanning tree that connects the agents sharing one link.
 
     Attributes:
         hops: the distance to the root, which is the channel's first member.

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 
-# The status code for a missing agent: one that uses a link, or forwards its messages, is not in the network.
+# The status code which reports that a user or relay of some link is missing from the network.
 # Agents adopt the largest code reported, so this overrides code 1 ("a message has not arrived yet").
 ABSENT = 2.0
 # By default, if some link has more members than this, agents sum their demands and prices along a tree
@@ -32,7 +32,7 @@ _MOST_FLOODED = 32
 
 
 class Unreachable(Exception):
-    """The agents that share a link cannot reach one another, even through the agents that forward for them.
+    """The agents that share a link cannot reach one another, even through the link's relay agents.
 
     Attributes:
         link: the name of the link if this agent is a member; otherwise empty.
@@ -57,7 +57,7 @@ class Contradiction(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ExchangePlan:
-    """How agents share their demands and prices: in how many rounds, and along which spanning trees.
+    """The plan for exchanging demands and prices: the number of rounds, and the spanning trees to use.
 
     Attributes:
         reach: the rounds needed to flood all tables, the same at every agent; 0 if only sums are exchanged.
@@ -89,8 +89,8 @@ class ExchangePlan:
 def measure(
     part: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, ExchangePlan]:
-    """Find and agree on the number of rounds that the users of every link need to share their demands and
-    prices.
+    """Measure how many rounds the users of a link need to exchange their demands and prices. All agents
+    agree on one number that is enough for every link.
 
     Agents repeat a flood, doubling its length, until all tables are complete. The floods also compare the
     members' settings of each link, and find the path to its first member, which is the root for convergecast.

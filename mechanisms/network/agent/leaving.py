@@ -1,4 +1,5 @@
-"""Remove agents that have left permanently from their links, and continue with the remaining agents.
+"""Handle agents that have left permanently: remove them from their links, and continue with the remaining
+agents.
 
 A link's capacity must be allocated among all its users. A member is therefore removed only if an agent in
 this component knows that it announced its departure and released its share. Silence is not enough, because a

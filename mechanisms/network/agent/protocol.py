@@ -45,8 +45,9 @@ Use = Callable[[int, float], None]
 
 # Agents give up on a run that makes no progress for STALLED price updates. Progress means that the duality
 # gap falls below FALLEN times its best value. All agents know the same gap, so they stop together. Updates by
-# the price rule "fast" do not count, because it has no convergence proof. A run stalls if its tolerance is
-# below rounding error, or if the optimum gives a whole link to one agent (a case that the thesis excludes).
+# the price rule "fast" do not count towards STALLED, because that rule has no convergence proof. A run stalls
+# if its tolerance is below rounding error, or if the optimum gives a whole link to one agent (a case that the
+# thesis excludes).
 STALLED, FALLEN = 600, 0.999
 # A stricter test of progress, used after agents fall back to provably convergent price updates: the duality
 # gap must fall to this fraction of its best value. The usual fraction, FALLEN, could keep a slow run going
@@ -61,9 +62,9 @@ _CORNER_PATIENCE = 1000
 # difference can grow again.
 QUIET, QUIET_MOVES = 0.1, 5
 # Rounding error can make it impossible to prove a result accurate. An agent concludes this when the duality
-# gap is tiny and has not fallen for SETTLED price updates. Tiny means below BARE * rounding error * number of
-# agents. The agent then reports the status UNPROVABLE instead of 1 (proved), and all agents stop without
-# claiming a proof.
+# gap is tiny and has not fallen for SETTLED price updates. The gap counts as tiny below BARE * (its rounding
+# error) * (number of agents). The agent then reports the status UNPROVABLE instead of 1 (proved), and all
+# agents stop without claiming a proof.
 BARE, SETTLED, UNPROVABLE = 16.0, 60, 0.5
 # Taxes sum to zero only if all payments are refunded. A run may stop once at most this fraction of each
 # agent's payments is unrefunded. The fraction is far below the budget balance tolerance (1e-9), because that
@@ -151,7 +152,7 @@ def network(
     scales: tuple[float, ...] = ()
     if resume is None:
         own = own_of(part)
-        use(-1, 0.0)  # release any capacity allocated before this computation (epoch) began
+        use(-1, 0.0)  # release any capacity that the agent holds from an earlier run of the protocol
         routes = yield from survey(part.agent)
         own, wires = yield from wired(part, own, routes, rules["exchange"])
         if corners:
@@ -211,8 +212,8 @@ def network(
         say.record = measured(last, in_use, residual, step, depth, agents, diameter)
         heard = yield say
         tables = yield from onwards(exchanging, heard)
-        # It is now safe for this agent to raise its usage to its last allocation. The other users of its
-        # links lower their usage before they send a message, and all their messages have just arrived.
+        # This agent can now safely start using its latest allocation in full. Every other user of its links
+        # reduces its usage before it sends a message, and all those messages have just arrived.
         in_use = last.share.allocation if last is not None else 0.0
         use(2 * step, in_use)
 
@@ -235,14 +236,14 @@ def network(
         if last is not None:
             gap, largest, tolerance = -part_of_gap * agents, -size, stopping["tolerance"]
             # Convert the relative tolerance to an absolute error. The tolerance refers to the largest optimal
-            # allocation, which is unknown, so use the largest current one. Divide it by 1 + tolerance,
-            # because it may be too high by that factor.
+            # allocation, which is unknown, so use the largest current one. The current one may be too high by
+            # a factor of 1 + tolerance, so divide it by that factor.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
             accurate = float(last.claim.holds(gap, error) if by_proof else settled)
             if corners:
-                # If the duality gap is down to rounding error, decide when to stop by how well demand matches
-                # capacity. The gap is then a poor guide: rounding in the largest utility can hide another
-                # agent's real error.
+                # A duality gap as small as its rounding error is a poor guide, because rounding in the
+                # largest utility can hide another agent's real error. In that case, stop according to how
+                # well demand matches capacity.
                 rounded = gap <= BARE * agents * -numbers[4]
                 # More price updates cannot help if demand matches capacity up to rounding error and the
                 # duality gap has stopped falling.
@@ -262,8 +263,8 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            # An outcome's accuracy is known only in a later iteration. Return an earlier, already checked
-            # outcome if there is one.
+            # Agents learn whether an iteration's outcome is accurate only in a later iteration. So return an
+            # earlier outcome whose accuracy has been checked, if there is one.
             final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
@@ -313,7 +314,8 @@ def network(
         if rule.fast and not rounded and fallback.learn(gap, moves):
             me.follow(rule.calm if fallback.calm else rule)
             # Restart the detection of stalled runs when the price rule changes. The new rule starts from the
-            # current prices, so it should not have to beat a duality gap reached earlier by chance.
+            # current prices. Its progress must not be measured against a small duality gap that the old rule
+            # reached by chance.
             least_gap, since = FREE, 0
 
 

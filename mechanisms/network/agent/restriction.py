@@ -19,7 +19,7 @@ Facts = dict[str, Any]
 
 
 def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present: Collection[str]) -> Facts:
-    """Return the agent's private input when only ``present`` take part.
+    """Return the agent's private input, restricted to the agents in ``present``.
 
     Args:
         agent: the agent's id, which must be in ``present``.
@@ -48,9 +48,9 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # A constraint also involves the agents that share a public good with one of its users. If that user
-        # leaves, such an agent drops out of the constraint. It must still forward the others' messages if it
-        # is listed as a relay for the constraint.
+        # This agent may have taken part in a constraint only because it shared a public good with one of the
+        # constraint's users. If that user has left, this agent no longer takes part. It must still forward
+        # the constraint's messages if it is listed as a relay.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {
@@ -110,8 +110,9 @@ def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 def _carriers(
     users: Collection[str], groups: Mapping[str, Collection[str]], there: Collection[str]
 ) -> tuple[dict[str, list[str]], set[str]]:
-    """Return the groups and agents that a constraint involves once only the agents in ``there`` remain. It
-    involves its users, and everyone who shares a public good (is in a group) with a user.
+    """Return the groups and agents that take part in a constraint when only the agents in ``there``
+    remain. The constraint's users take part, and so does every agent that shares a public good with a
+    user. A group is the set of agents that share one public good.
     """
     left = {name: _those(members, there) for name, members in groups.items()}
     kept = {
@@ -129,8 +130,8 @@ def _without_idle(
     ceiling: float | None,
     before: Mapping[str, Facts],
 ) -> dict[str, Facts]:
-    """Drop redundant links. A link is redundant if this agent is its last user and the agent's other limits
-    already prevent an overload.
+    """Drop redundant links. A link is redundant if this agent is its only remaining user, and the agent's
+    other constraints already keep the link from being overloaded.
 
     No link is dropped with Newton prices, where other agents know this agent's route, or in multicast, which
     counts groups. A link that already had a single user in ``before`` is also kept.

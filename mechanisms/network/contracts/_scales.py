@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class ScaledContract:
-    """Base class for tax rules that converts the weights of their penalty terms to the problem's units.
+    """Base class for tax rules. It converts the weights of their penalty terms to the problem's units.
 
     Attributes:
         corners: whether optima outside the published assumptions are supported, such as a link with one user.
@@ -48,8 +48,8 @@ class ScaledContract:
         return money, 1.0 / (bend * x) if bend * x > 1.0 / FREE else 0.0
 
     def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
-        """Adapt the tax penalties to the problem's units, using the numbers that the agents agreed on (see
-        ``propose_scales``). Only the penalty weights named in ``relative`` are adapted.
+        """Adapt the tax penalties to the problem's units, using the two scale factors that the agents
+        agreed on (see ``propose_scales``). Only the penalty weights named in ``relative`` are adapted.
         """
         if all(agreed):  # Ignore scales of 0. They mean that no agent values anything, so all prices stay 0.
             self.money, self.concavity, self._relative = agreed[0], 1.0 / agreed[1], relative

@@ -99,7 +99,7 @@ class NetworkContract(Protocol):
         ...
 
     def share(self, tables: Tables, factor: float) -> Share:
-        """Return the agent's allocation and tax. ``tables`` holds all quotes on its links,
+        """Return the agent's allocation and tax. ``tables`` holds all users' demands and prices on its links,
         including its own.
         """
         ...

@@ -43,7 +43,8 @@ if TYPE_CHECKING:
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
-# The totals that ``balance.everywhere`` needs to compute a tax refund, in the order that it expects.
+# The indices of the sums of prices and loads from which the function ``balance.everywhere`` computes a tax
+# refund. They are listed in the order that the function expects.
 POWER_SUMS = (
     row_sums.PRICE,
     row_sums.PRICE2,
@@ -213,7 +214,8 @@ class LinearContract(ScaledContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Return the quotes that minimise the agent's tax if it demands y and the others keep their quotes.
+        """Return the messages that minimise the agent's tax if it demands y and the other agents keep
+        their messages.
 
         The best price is pbar (1 - eta slack^2 / 2) on a row, and the partner's price in a group.
         """
@@ -254,8 +256,8 @@ class LinearContract(ScaledContract):
         return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the agent's messages for the final tax calculation. They keep its prices, but replace its
-        demand by its allocation, so that all demands fit the capacities.
+        """Return the agent's messages for the final tax calculation. The prices are unchanged. The demand
+        is replaced by the agent's allocation, so that all demands fit the capacities.
 
         Payments and refunds balance only at feasible demands. The new demand does not change the agent's own
         tax, because its refund depends on the others' demands. It may be below the floor if the optimum is,
@@ -278,7 +280,9 @@ class LinearContract(ScaledContract):
         return row.capacity - load
 
     def back(self, name: str, seen: Table | RowSums) -> float:
-        """Return the agent's tax refund for one constraint. It depends only on the other agents' quotes."""
+        """Return the agent's tax refund for one constraint. It depends only on the other agents' demands
+        and prices.
+        """
         row, sums = self.rows[name], self.sums(name, {name: seen})
         if self.balance == "everywhere":
             power = [sums.others(k) for k in POWER_SUMS]
@@ -297,7 +301,9 @@ class LinearContract(ScaledContract):
 
     @property
     def terms(self) -> int:
-        """How many totals (load, price and so on) are computed per constraint; the same at every agent."""
+        """The number of totals (load, price and so on) that are computed per constraint. It is the same at
+        every agent.
+        """
         return row_sums.MORE_TERMS if self.balance == "everywhere" else row_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:

@@ -64,12 +64,15 @@ class LinkSums:
     price: float
 
 
-# The input of the unicast tax rule: for each link, either every user's demand and price or their sums.
+# The input of the unicast tax rule. For each link, it holds either the demand and price of every user, or
+# only the sums of those values.
 Seen = Mapping[str, "Table | LinkSums"]
 
 
 def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
-    """Compute a link's total load, total price and other sums from the quotes of all its users."""
+    """Compute a link's total load, total price and other sums from the demands and prices of all its
+    users.
+    """
     parts = table.parts if isinstance(table, SummedTable) else _columns(link, table)
     return of_parts(link, table[me], terms(link, me, table[me]), parts)
 
@@ -81,7 +84,8 @@ def _columns(link: LinkConstraint, table: Table) -> list[tuple[float, ...]]:
 def of_parts(
     link: LinkConstraint, own: Quote, mine: Sequence[float], parts: Sequence[Sequence[float]]
 ) -> LinkSums:
-    """Compute a link's total load, total price and other sums from partial sums without rounding error.
+    """Compute a link's total load, total price and other totals by adding partial sums. Each total is
+    correctly rounded.
 
     Args:
         link: the link's public parameters.

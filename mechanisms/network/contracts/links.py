@@ -150,8 +150,8 @@ class LinkContract(ScaledContract):
         return least if least < FREE else 0.0
 
     def unsettled(self, tables: Any, factor: float) -> float:
-        """Return the fraction of the agent's payments that would not be refunded. It is always 0, because the
-        final unicast and multicast taxes balance for any demands.
+        """Return the fraction of the agent's payments that would not be refunded. The fraction is always
+        0, because the final unicast and multicast taxes sum to zero whatever the demands are.
         """
         return 0.0
 
@@ -166,8 +166,8 @@ class LinkContract(ScaledContract):
         return {name: (*quote[: self.guess], rho) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """Return the demand scaling factor unchanged, because the final taxes use the same demands as the
-        final allocation.
+        """Return the factor that scales demands in the final tax calculation. It is ``factor`` itself,
+        because the taxes use the same demands as the final allocation.
         """
         return factor
 

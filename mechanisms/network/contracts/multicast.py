@@ -45,8 +45,8 @@ def group_loads(
 
 
 def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
-    """Return the factor by which demands can be multiplied to fit this link, or ``FREE`` (no limit) if all
-    loads are exactly 0.
+    """Return the factor by which all demands can be multiplied without exceeding this link's capacity.
+    Return ``FREE`` (no limit) if all loads are exactly 0.
     """
     asking = [load for load in loads.values() if load > 0.0]
     if not asking:
@@ -93,7 +93,9 @@ class MulticastContract(LinkContract):
         self.printed, self.eta, self.xi, self.zeta = printed, eta, xi, zeta
 
     def limits(self, tables: Tables) -> dict[str, float]:
-        """Return, for each of the agent's links, the factor by which demands can be multiplied to fit it."""
+        """Return, for each of the agent's links, the factor by which all demands can be multiplied without
+        exceeding the link's capacity.
+        """
         return {name: limit(link, self._loads(name, tables[name])) for name, link in self.links.items()}
 
     def allocation(self, tables: Tables, factor: float) -> float:
@@ -171,8 +173,8 @@ class MulticastContract(LinkContract):
         return rest, others / (len(groups) - 1)
 
     def _paid(self, name: str, table: Table) -> float:
-        """Return the basis of this agent's refund on a link: the cost of the other users' demands at their
-        proposed prices.
+        """Return what the link's other users would pay for their demands at their proposed prices. This
+        agent's tax refund is computed from that amount.
         """
         link = self.links[name]
         return math.fsum(

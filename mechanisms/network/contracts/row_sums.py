@@ -84,7 +84,9 @@ SeenRows = Mapping[str, "Table | RowSums"]
 
 
 def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:
-    """Compute a constraint's total load, total price and other sums from the quotes of all its agents."""
+    """Compute a constraint's total load, total price and other sums from the demands and prices of all its
+    agents.
+    """
     if isinstance(table, SummedTable):
         return RowSums(table[me], terms(row, me, table[me], more), table.parts)
     columns = list(zip(*(terms(row, j, table[j], more) for j in row.carriers), strict=True))

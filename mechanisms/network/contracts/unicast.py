@@ -40,15 +40,15 @@ Y, P, RHO = 0, 1, 2
 
 
 def limit(link: LinkConstraint, demands: Mapping[AgentId, float]) -> float:
-    """Return the factor by which demands can be multiplied to fit this link (thesis equation 1.8), or
-    ``FREE`` (no limit) if all demands are exactly 0.
+    """Return the factor by which all demands can be multiplied without exceeding this link's capacity
+    (thesis equation 1.8). Return ``FREE`` (no limit) if all demands are exactly 0.
     """
     asking = [j for j in link.members if demands[j] > 0.0]
     if not asking:
         return FREE
     if len(asking) == 1 and not link.corners:
-        # The published formula never gives a link's only active user the full capacity. That user's
-        # allocation therefore jumps when a second agent demands anything (erratum E5).
+        # If only one agent has a positive demand, the published formula gives it less than the link's full
+        # capacity. Its allocation therefore jumps as soon as a second agent demands anything (erratum E5).
         (i,) = asking
         return min(FREE, link.capacity / (link.coefficients[i] * (demands[i] + 1.0)))
     load = link.load(demands)
@@ -94,7 +94,9 @@ class UnicastContract(LinkContract):
         return {name: link_sums.of_table(link, self.me, tables[name]) for name, link in self.links.items()}
 
     def limits(self, tables: Seen) -> dict[str, float]:
-        """Return, for each of the agent's links, the factor by which demands can be multiplied to fit it."""
+        """Return, for each of the agent's links, the factor by which all demands can be multiplied without
+        exceeding the link's capacity.
+        """
         return {name: self.sums(name, tables).limit for name in self.links}
 
     def allocation(self, tables: Seen, factor: float) -> float:
@@ -149,7 +151,9 @@ class UnicastContract(LinkContract):
 
     @property
     def terms(self) -> int:
-        """How many totals (load, price and so on) are computed per link; the same at every agent."""
+        """The number of totals (load, price and so on) that are computed per link. It is the same at every
+        agent.
+        """
         return link_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:

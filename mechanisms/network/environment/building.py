@@ -184,14 +184,14 @@ def _without_idle(
         corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        # Drop no links in multicast. A multicast link needs enough groups rather than enough users, and
-        # ``LinkConstraint`` checks the number of groups later.
+        # Drop no links in multicast. There the mechanism requires a minimum number of multicast groups per
+        # link, not of users, and ``LinkConstraint`` checks that later.
         return links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
     for name, link in links.items():
-        # Only a link with a single user may be dropped. Keep even such a link if its user shares a public
-        # good or has a negative coefficient; it is validated later, when the agent's tax rule is built.
+        # Only a link with a single user may be dropped, and not if that user shares a public good or has a
+        # negative coefficient. Such a link is validated later, when the agent's tax rule is built.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
     binding: dict[str, dict[str, Any]] = {}
@@ -218,7 +218,9 @@ def _without_idle(
 
 
 def _plain(link: Mapping[str, Any], grouped: Collection[str]) -> bool:
-    """Return whether all users of the link have positive coefficients and are in no group."""
+    """Return whether every user of the link has a positive coefficient and shares no public good with a
+    group.
+    """
     return all(a > 0.0 and i not in grouped for i, a in link["coefficients"].items())
 
 
@@ -263,8 +265,8 @@ def _members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str, ...]
 
 
 def check_graph(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None:
-    """Check that the agents sharing each link are connected in the communication graph, using only one
-    another and the link's relay agents.
+    """Check that the agents sharing each link are connected in the communication graph. The paths between
+    them may pass only through those agents and the link's relay agents.
 
     Raises:
         Invalid: naming the link and the disconnected agents.

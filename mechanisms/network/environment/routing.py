@@ -94,7 +94,7 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
         back = math.fsum(_carried(section, link, ends, point) for link in links if link.a != a)
         if (
             section.directed or sheet.directed is False
-        ):  # these links are parallel regardless of their orientation in the file
+        ):  # add up the capacities of parallel links, whichever way the file orients them
             there, back = there + back, 0.0
         if there and back and there != back:
             got = f"the edge {shown(list(ends))} carries {there:g} one way and {back:g} the other"

@@ -29,7 +29,7 @@ BALANCES = {
 }
 RULES = ("proof", "observed")
 # These price rules can update prices only once per iteration, because each update needs network-wide values.
-# Each rule's name maps to its largest allowed step size (the setting ``kappa``).
+# The dict maps each rule's name to the largest step size (the setting ``kappa``) that it allows.
 STEPWISE = {"strategic": 1.0, "newton": 1.0}
 # The maximum number of prices that the price rule "newton" supports. The limit exists because each agent
 # solves a linear system with one unknown per price, in pure Python.
@@ -44,8 +44,8 @@ PRICES = {
 # units. For some units of money, this weight is so large that no equilibrium exists. The module
 # ``judging.largest_weights`` detects that case.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
-# Defaults for the tax as published, which is not adapted to the problem's units. xi and zeta are weights of
-# tax penalties, and start is the initial price.
+# Default settings for the published form of the tax, which is not adapted to the problem's units. ``xi`` and
+# ``zeta`` are weights of tax penalties, and ``start`` is the initial price.
 _ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
 # The default weight of the tax terms for unused capacity (eta and xi), when weights are adapted to the
 # problem's units. See ``contracts._scales``.
@@ -252,7 +252,8 @@ def rules(spec: Scenario) -> dict[str, Any]:
 
 
 def rule(spec: Scenario) -> str:
-    """Return the scenario's stopping rule if it is "proof" or "observed", and otherwise "proof".
+    """Return the stopping rule of a network run, which is either "proof" or "observed". Any other rule in
+    the scenario is replaced by "proof".
 
     The general default stopping rule applies only to other mechanisms.
     """

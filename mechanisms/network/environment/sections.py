@@ -196,8 +196,8 @@ Keys = tuple[str | int, ...]
 
 
 def located(rest: Keys) -> tuple[Keys, type[BaseModel]] | None:
-    """Convert the location of a pydantic error to scenario keys, and return them with the model of the nested
-    TOML table that contains them. Return None for a key directly in [environment].
+    """Convert the location of a pydantic error to scenario keys. Return the keys and the pydantic model of
+    the nested TOML table that contains them. Return None if the key is directly in [environment].
     """
     match rest:
         case ("links", name, *inner) if inner:

@@ -35,7 +35,7 @@ def check_accounts(
     tables: Tables,
 ) -> Check:
     """Compare each agent's reported allocation, tax and other result fields with the values that the
-    mechanism's rules give for the final quotes.
+    mechanism's rules give for the agents' final messages.
     """
     least = min(best_response.limits(contracts, tables).values(), default=FREE)
     proofs = Counter(result["proved"] for result in results.values())
@@ -46,8 +46,8 @@ def check_accounts(
             worst = max(worst, error)
             if error > TOLERANCE:
                 flaws.append(f"agent {i} reports {field} {got}, but the quotes give {due}")
-        # All agents must agree on whether the result was proved accurate. Flag each agent whose answer is not
-        # that of a majority.
+        # All agents must agree on whether the result was proved accurate. Flag an agent unless more than half
+        # of all agents report the same as it does.
         if 2 * proofs[result["proved"]] <= len(results):
             flaws.append(f"agent {i} reports proved {result['proved']}, unlike the others")
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
@@ -75,7 +75,7 @@ def _recompute(
     yield "factor", result["factor"], factor, 0.0
     if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
         # The reported price cannot be checked in multicast runs that use the published defaults (defaults =
-        # 1). There it comes from an earlier iteration than the agent's final messages.
+        # 1). In those runs, the reported price is from an earlier iteration than the agent's final messages.
         yield "price", result["price"], price, price_scale
     for name, quote in c.settled(own, share.allocation, factor).items():
         yield "demand", result["demand"], own[name][0], 0.0

@@ -25,7 +25,8 @@ REMAINDER = 1e-3
 
 
 def find_monopolists(contracts: Mapping[str, NetworkContract], optimum: NetworkOptimum) -> list[str]:
-    """Return the unicast or multicast agents that fill one link alone and also use another link.
+    """Return the unicast or multicast agents that get the whole capacity of one link and also use another
+    link.
 
     Such an agent can inflate its demand without changing its own share. That shrinks the other shares on the
     second link, and the slack term rewards it, however small eta is.

@@ -91,8 +91,8 @@ def restrict_to_saturated(
         return None
     matrix, free = problem.rows, saturated.copy()
     start = np.where(saturated, 0.99 * x, x)
-    # If a link has spare capacity, keep the rates of its multicast groups as variables of the reduced
-    # problem.
+    # If a link has spare capacity, the rates of its multicast groups can still change. Keep those rates as
+    # variables of the reduced problem.
     streams = np.array([not members for members in problem.sharing])
     loads = matrix[:, ~streams] @ start[~streams] - problem.limits
     for row, capacity in zip(matrix, problem.limits, strict=True):

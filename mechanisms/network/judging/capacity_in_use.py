@@ -50,7 +50,7 @@ class CapacityInUse:
         living = self._agents()
         epoch = living[agent].epoch if agent in living else 0
         if (epoch, stamp) <= self._stamps[agent]:
-            return  # ignore calls that are repeated during a replay after a crash
+            return  # this call was already handled; a crashed agent repeats it during replay
         self._stamps[agent] = (epoch, stamp)
         self._changed(agent, amount)
 

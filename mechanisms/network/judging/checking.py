@@ -300,9 +300,10 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # In the last recorded iteration, refunds are computed with the previous iteration's demand scaling
-    # factor. The resulting imbalance is proportional to the payments before refunds. So accept an imbalance
-    # that is small relative to those payments, even if it is large relative to the net taxes.
+    # The taxes of the last recorded iteration do not balance exactly, because its refunds use the previous
+    # iteration's factor for scaling demands. The imbalance is proportional to the payments before refunds. So
+    # accept an imbalance that is small relative to those payments, even if it is large relative to the net
+    # taxes.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
 
 # The default stopping tolerance. A scenario is rejected if rounding error would keep the agents from proving
-# that they meet its tolerance. That check applies only to tolerances stricter than this default, which the
-# user must have set explicitly.
+# that they meet its tolerance. The check applies only if the user has set a tolerance that is stricter than
+# this default.
 USUAL = 1e-6
 
 
@@ -59,7 +59,8 @@ def found(game: Game) -> Problem | None:
         return _problem(game.rules, seen)
     stopping = game.rules["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
-        # Accept an unreachable tolerance if max_rounds is set. The run then simply lasts until that limit.
+        # If max_rounds is set, accept even a tolerance that the agents cannot prove they have met. The run
+        # then simply ends after max_rounds rounds.
         return None
     finest, agent = least(contracts, optimum)
     scale = stopping.get("scale") or largest

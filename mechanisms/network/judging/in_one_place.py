@@ -82,8 +82,8 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
 
 
 def settle(takers: Mapping[AgentId, Taker], step: Step) -> tuple[Profile, dict[AgentId, Share]]:
-    """Compute the final taxes for the allocation of ``step``. Return the agents' final quotes by link, and
-    each agent's allocation and tax.
+    """Compute the final taxes for the allocation of ``step``. Return the agents' final demands and prices
+    by link, and each agent's allocation and tax.
 
     Args:
         takers: each agent's behaviour when the run stops: two steps after ``step`` if its accuracy was

@@ -47,8 +47,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# The equilibrium check ignores gains from deviating below this fraction of the agent's stake (the size of its
-# utility or tax). Gains due to incomplete convergence are subtracted first.
+# The equilibrium check ignores an agent's gain from deviating if the gain is below this fraction of the size
+# of the agent's utility or tax. The part of the gain that is due to incomplete convergence is subtracted
+# first.
 NEGLIGIBLE = 1e-9
 # An agent's stake (the size of its utility or tax) counts as at least this fraction of the largest stake, so
 # that other agents' rounding errors do not look like large relative gains.
@@ -158,7 +159,7 @@ def explained(contract: NetworkContract, tables: Tables, rest: float, amount: fl
 
 
 def unit_price(contract: NetworkContract, tables: Tables) -> float:
-    """Return the price per unit that the agent pays, given the other agents' quotes."""
+    """Return the price per unit that the agent pays, given the other agents' messages."""
     me, terms = contract.me, list[float]()
     match contract:
         case UnicastContract():
@@ -200,8 +201,9 @@ def _mean(tables: Tables, name: str, members: Iterable[AgentId], me: AgentId) ->
 
 
 def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> dict[AgentId, Quotes]:
-    """Return each agent's quotes at the theoretical equilibrium. It demands its optimal amount, quotes the
-    Lagrange multipliers as prices, and guesses a demand scaling factor of 1.
+    """Return the messages that the agents send at the theoretical equilibrium. Each agent demands its
+    optimal amount, proposes the Lagrange multipliers as prices, and guesses that demands will be scaled by
+    a factor of 1.
 
     In unicast, p = lambda*. In multicast, q1 = mu* and q2 is the successor's mu*. In the linear mechanism, p
     = lambda*, and a group's pair prices follow from its members' offsets v_i'(x*) - (A^T lambda)_i.
@@ -245,8 +247,8 @@ def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) 
 def _pairs(
     contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
-    """Return the equilibrium prices that keep an agent's amount of a public good equal to its neighbours'
-    amounts. There are four: two each for the next and the previous member of its group.
+    """Return the four equilibrium prices that make an agent demand the same amount of a public good as the
+    adjacent members of its group. Two prices concern the next member, and two the previous member.
 
     They price the inequalities (<= and >=) between its amount and those of the next and the previous member.
     """

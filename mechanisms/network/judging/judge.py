@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.runner.judge.components import Component
 
-# The maximum number of agents whose best response is searched after a run, at about 1 ms each.
+# After a run, search for the best responses of at most this many agents. Each search takes about 1 ms.
 SEARCHES = 1000
 
 

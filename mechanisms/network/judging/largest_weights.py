@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 # A negligible tax weight, used as a control. If an agent would deviate or opt out even at this weight, then
 # reducing the configured weights cannot help.
 NOTHING = sys.float_info.min
-# The search first finds the largest valid tax weight to within a factor of 10, then bisects this many times.
+# The number of bisection steps in the search for the largest valid tax weight. Bisection starts once that
+# weight is known to within a factor of 10.
 HALVINGS = 8
 
 

@@ -29,12 +29,13 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 ITERATIONS = 200
-# Agents with negligible marginal utility get inaccurate allocations, so the problem is solved again for them
-# alone. This is the maximum number of such refinements; each resolves at least seven more digits.
+# The solver's result is inaccurate for agents with negligible marginal utility, so the problem is solved
+# again for those agents alone. This is the maximum number of such refinements. Each adds at least seven
+# digits of accuracy.
 _LEVELS = 40
 # Limits on the relative error in the optimality (KKT) conditions. The solver accepts an error below ENOUGH,
-# but aims for EXACT, which is rounding error. The extra accuracy matters when utilities are nearly flat,
-# because even a price as small as ENOUGH can then determine the allocation.
+# but aims for EXACT, which is about the size of rounding error. The extra accuracy matters when utilities are
+# nearly flat, because even a price as small as ENOUGH can then determine the allocation.
 ENOUGH, EXACT = 1e-7, 1e-13
 # An agent counts as nearly saturated if its marginal utility is below this fraction of the largest marginal
 # utility at the solver's starting point.
@@ -50,7 +51,7 @@ class NotSolved(Exception):
 
 @dataclass(frozen=True, slots=True)
 class NetworkOptimum:
-    """The planner's optimal allocation and its Lagrange multipliers.
+    """The allocation that maximises the agents' total utility, and its Lagrange multipliers.
 
     Attributes:
         allocation: agent -> x_i*.
@@ -135,7 +136,8 @@ def _linear(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
     at = {i: k for k, members in enumerate(sharing) for i in members}
     rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
     entries = [{at[on[0]]: a for a, on in rows[name].reduced} for name in sorted(rows)]
-    # Give every allocation an upper bound, because one that is in no constraint would be unbounded.
+    # Give every allocation an upper bound. An allocation that appears in no constraint would otherwise be
+    # unbounded.
     ceilings = [min(contracts[i].highest for i in members) for members in sharing]
     limits = [rows[name].capacity for name in sorted(rows)]
     matrix = np.vstack([_dense(entries, len(sharing)), np.eye(len(sharing))])
@@ -297,8 +299,9 @@ class _Planner:
                 best, least, since = found, residual, 0
             else:
                 since += 1
-            # Stop once the error is small and no longer falls. Near the optimum, ill-conditioning only makes
-            # it fluctuate, and ``polish`` refines the result later.
+            # Stop once the error is small and no longer falls. Near the optimum the equations are
+            # ill-conditioned, so further steps would only make the error fluctuate. ``polish`` refines the
+            # result later.
             if least < 1e-9 and since >= 3:
                 break
             if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(least, 1e-9):

@@ -105,8 +105,8 @@ def promises(found: Result) -> Iterator[Check]:
 
 
 def _accuracy(found: Result) -> str:
-    # A run that stalled or hit ``max_rounds`` met neither stopping rule: it has no proof of accuracy
-    # ("proved"), and its demands were not seen to match the capacities ("observed").
+    # A run that stalled or hit ``max_rounds`` is labelled "not reached". It is not "proved", because it has
+    # no proof of accuracy. It is not "observed", because its demands were never seen to match the capacities.
     if found.proved:
         return "proved"
     return "not reached" if found.stopped_unsatisfied else "observed"

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Allocations below this fraction of the largest count as 0. Their agents are skipped, because accuracy is
-# easier to prove for an allocation at its lower bound.
+# An allocation below this fraction of the largest allocation counts as 0. Agents with such allocations are
+# skipped, because accuracy is easier to prove for an allocation at its lower bound.
 NOTHING = 1e-9
 
 

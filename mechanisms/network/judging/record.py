@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 
-# The budget of best-response searches (about 1 ms each) for computing the agents' regrets over a run's
-# recorded iterations.
+# The maximum number of best-response searches used to compute the agents' regrets in a run's recorded
+# iterations. Each search takes about 1 ms.
 RECORDED = 4000
 
 
 def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     """Return the result fields that need the run's round-by-round record: the largest capacity violation, and
-    the allocation error and regret of each step.
+    the allocation error and regret in each iteration.
 
     ``overshoot`` covers all epochs. ``errors`` and ``regrets`` cover each step in the last epoch of the
     largest component that has a result.
@@ -146,7 +146,9 @@ def _members(contracts: Mapping[str, NetworkContract]) -> dict[str, list[str]]:
 def largest_regret(
     contracts: Mapping[str, NetworkContract], tables: Tables, agents: tuple[str, ...]
 ) -> float:
-    """Return the largest gain that any of these agents is found to make by a one-shot deviation."""
+    """Return the largest gain that the search finds for any of these agents if that agent alone changes
+    its message.
+    """
     tables = best_response._with_totals(contracts, tables)
     every = best_response.limits(contracts, tables)
     return max(

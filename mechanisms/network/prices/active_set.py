@@ -96,8 +96,8 @@ def _one_by_one(
 def _change(
     hessian: Sequence[Sequence[float]], excess: Sequence[float], start: Sequence[float], free: Sequence[bool]
 ) -> list[float]:
-    """Return the Newton step for one guess of which prices end at 0. The prices marked ``free`` may take any
-    value, and all others move to 0.
+    """Return the Newton step, assuming that the prices not marked ``free`` end at 0. The prices marked
+    ``free`` may take any value.
     """
     n = len(start)
     d = [0.0 if free[k] else -start[k] for k in range(n)]

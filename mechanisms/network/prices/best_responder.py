@@ -77,7 +77,7 @@ class Responder(Taker):
 
     @abstractmethod
     def _net(self, tables: Tables) -> float:
-        """Return the agent's total price per unit over its links.
+        """Return the price that the agent pays per unit of allocation, summed over its links.
 
         All users of a link derive the link's prices from the quotes in the same way.
         """
@@ -109,8 +109,8 @@ class Responder(Taker):
         return super().claim(tables, least)
 
     def update(self, tables: Tables) -> float:
-        """Move the agent's quotes towards its best response. Return the largest relative mismatch between
-        demand and capacity on its links.
+        """Move the agent's demand and prices towards its best response. Return the largest relative
+        mismatch between demand and capacity on its links.
 
         ``claim`` must have been called with the same tables.
         """
@@ -211,8 +211,9 @@ class MulticastResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
-        receivers' payments. Each link is counted only by its receiver with the smallest id.
+        """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
+        link it is price times capacity, minus the receivers' payments. To count each link once, include
+        only the links on which this agent is the receiver with the smallest id.
         """
         mu = {name: {j: quote[Q1] for j, quote in table.items()} for name, table in tables.items()}
         return multicast_taker.left_idle(self.contract, mu, tables, factor)

@@ -75,7 +75,9 @@ def _with_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -
 
 
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
-    """Return, for every link in the network, the factor by which it allows demands to be scaled."""
+    """Return, for every link in the network, the factor by which all demands can be multiplied without
+    exceeding the link's capacity.
+    """
     found: dict[str, float] = {}
     for i in sorted(contracts):
         found |= contracts[i].limits(tables)
@@ -90,8 +92,8 @@ def rest_of(contract: NetworkContract, every: Mapping[str, float]) -> float:
 
 
 def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quotes | None = None) -> float:
-    """Return the agent's utility minus its tax, given everyone's quotes in ``tables``. If ``quotes`` is
-    given, the agent sends those instead of its current ones.
+    """Return the agent's utility minus its tax, given all agents' demands and prices in ``tables``. If
+    ``quotes`` is given, it replaces the agent's own demand and prices.
     """
     if quotes is not None:
         tables = {name: with_quote(tables[name], contract.me, quote) for name, quote in quotes.items()}
@@ -107,7 +109,7 @@ def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
 
 
 def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
-    """Return the quotes that maximise the agent's payoff if its demand is fixed at y."""
+    """Return the messages that maximise the agent's payoff if its demand is fixed at y."""
     changed = {
         name: with_quote(tables[name], contract.me, (y, *tables[name][contract.me][1:]))
         for name in contract.channels
@@ -178,8 +180,8 @@ def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dic
 def play_best_responses(
     contracts: Mapping[AgentId, NetworkContract], start: Mapping[AgentId, Quotes], damping: float = 1.0
 ) -> Iterator[Tables]:
-    """Yield all agents' quotes, round after round, as they simultaneously play best responses to one another.
-    The sequence is infinite and does not converge.
+    """Yield all agents' demands and prices, round after round, as they simultaneously play best responses
+    to one another. The sequence is infinite and does not converge.
 
     Demands would diverge, so they are capped at ``MOST`` times the largest feasible amount.
 

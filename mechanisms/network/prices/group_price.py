@@ -86,7 +86,8 @@ class OffsetPrices:
 
     def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
         """Return the four non-negative prices that an agent sends to the group that shares its public good.
-        They express its surcharge or discount as prices for demanding more or less than the adjacent members.
+        They are prices for demanding more or less than the previous and the next member. Together they
+        encode the agent's personal surcharge or discount.
 
         They price x_m <= x_{m+1} and x_m >= x_{m+1}, first for the pair with the successor and then for the
         pair with the predecessor. The prices of a missing pair are 0.

@@ -22,8 +22,8 @@ ACCURACY, ROUGH = 1e-9, 1e-5
 SHORT = 0.995
 
 
-# The solver's variables, in order: the receivers' rates, the groups' rates, the slacks and prices of the
-# receivers' constraints, and the slacks and prices of the links. See ``Interior``.
+# The solver's variables, as six lists: receiver rates, multicast group rates, slack variables of the receiver
+# constraints, prices of those constraints, slack variables of the links, and link prices. See ``Interior``.
 Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
 
 
@@ -206,8 +206,8 @@ class Interior:
         r5: Sequence[float],
         r6: Sequence[float],
     ) -> Unknowns | None:
-        """Return the Newton direction, or None if its equations are singular. All variables except the group
-        rates m are eliminated before solving.
+        """Return the Newton direction, or None if its equations are singular. The equations are first
+        reduced to a system in the rates of the multicast groups (m) alone.
         """
         r1, r2, r3, r4 = missed
         a, who, group = self._p.a, self._p.who, self._p.group

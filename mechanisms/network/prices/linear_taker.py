@@ -87,7 +87,7 @@ class LinearTaker(Taker):
         return {name: entries[name] for name in contract.channels}
 
     def read(self, tables: Tables) -> SeenRows:
-        """Replace the agents' individual quotes for each constraint by their sums."""
+        """Replace the agents' individual demands and prices for each constraint by their sums."""
         return self.contract.read(tables)
 
     def update(self, tables: SeenRows) -> float:

@@ -245,8 +245,8 @@ class MulticastNewton(Taker):
         return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Compute the next prices by a Newton step from the flooded data of all links. They take effect in
-        ``update``.
+        """Compute the next prices by a Newton step, using the data that was flooded about every link. The
+        new prices take effect when ``update`` is called.
         """
         moved = self._path.move(
             {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
@@ -273,8 +273,9 @@ class MulticastNewton(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
-        receivers' payments. Each link is counted only by its receiver with the smallest id.
+        """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
+        link it is price times capacity, minus the receivers' payments. To count each link once, include
+        only the links on which this agent is the receiver with the smallest id.
         """
         return left_idle(self.contract, self._prices, tables, factor)
 

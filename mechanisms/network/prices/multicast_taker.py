@@ -67,14 +67,16 @@ class MulticastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return this agent's part of the duality gap from unpaid capacity: price times capacity, minus the
-        receivers' payments. Each link is counted only by its receiver with the smallest id.
+        """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
+        link it is price times capacity, minus the receivers' payments. To count each link once, include
+        only the links on which this agent is the receiver with the smallest id.
         """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the agent's quotes for the final tax calculation, using the current prices without momentum.
+        """Return the agent's demand and prices for the final tax calculation, using the current prices
+        without momentum.
 
         Taxes balance only if all groups have the same price sum. Announced prices can violate this, because a
         price that momentum carries below 0 is clipped.

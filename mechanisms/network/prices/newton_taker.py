@@ -84,8 +84,8 @@ class NewtonTaker(Taker):
         own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
         self._ask(math.fsum(a * self._prices[n] for n, a in own.items()))
         clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
-        # The surplus is what the agent gains compared with sending its minimum demand. That choice is always
-        # open to it, so a negative surplus is rounding error. Clip it at 0.
+        # The surplus is what the agent gains compared with sending its minimum demand. The agent can always
+        # send that minimum, so a negative surplus can only be rounding error. Clip the surplus at 0.
         gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
         surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
         tail = (clipped, self.spread, surplus)
@@ -118,8 +118,8 @@ class NewtonTaker(Taker):
         return LinkSummary.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Compute the next prices by a Newton step from the flooded data of all links. ``update`` applies
-        them.
+        """Compute the next prices by a Newton step, using the data that was flooded about every link. The
+        new prices take effect when ``update`` is called.
         """
         moved = self._path.move({name: LinkSummary.unpack(packed) for name, packed in summaries.items()})
         self._following = {name: moved[name] for name in self._priced}

@@ -23,9 +23,9 @@ def project(
     groups: Mapping[str, Sequence[str]],
     capacity: float,
 ) -> dict[str, float]:
-    """Turn tentative receiver prices on a multicast link into valid ones. Valid prices are non-negative, and
-    every group's prices have the same sum, the link price. The result minimises (weighted squared price
-    change) + capacity * (link price).
+    """Turn tentative receiver prices on a multicast link into valid ones. Valid prices are non-negative,
+    and their sum is the same in every multicast group. That sum is the link price. The result minimises
+    (weighted squared price change) + capacity * (link price).
 
     mu_i = [u_i + g_i nu_k]_+ with the group's sum lambda and sum over groups of nu_k = -c (lambda = 0 if the
     nu_k that make all of a group zero sum up to at least -c). nu_k(lambda) is concave and piecewise linear,
@@ -137,7 +137,8 @@ class RingPrices:
 
     def in_use(self, member: str) -> bool:
         """Return whether this link affects the step size of the receiver's price updates. It always does,
-        except that the price rule "fast" ignores a link that is free for the receiver and not overloaded.
+        except that the price rule "fast" ignores a link that is not overloaded and on which the receiver's
+        price is 0.
         """
         return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
 
@@ -179,8 +180,8 @@ class RingPrices:
         load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
         excess = self._dynamics.excess(load, self._capacity)
         if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
-            # The link is free and not overloaded, so keep its prices at 0. Otherwise rounding error could
-            # give a positive price to a link that is exactly full.
+            # All prices on the link are 0 and it is not overloaded, so keep them at 0. Otherwise rounding
+            # error could give a positive price to a link that is exactly full.
             new = dict(z)
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:

@@ -95,8 +95,9 @@ class Dynamics:
 
 
 class Safeguard:
-    """Halves the step size of a link's price when progress stalls. A stall is ``PATIENCE`` rounds without a
-    new low in the mismatch between demand and capacity.
+    """A monitor that halves the step size of a link's price updates when progress stalls. Progress has
+    stalled if the mismatch between demand and capacity has not reached a new minimum for ``PATIENCE``
+    rounds.
     """
 
     def __init__(self, kappa: float) -> None:

@@ -160,8 +160,9 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
         table, size = tables[c.group.name], len(c.group.members)
         peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
         last, after = neighbours(c.group, c.me)
-        # An agent that shares a public good does best to copy the prices of the adjacent group members. It
-        # then pays no penalty for disagreeing, only the net of those prices.
+        # If the agent shares a public good, its best choice is to propose the same prices as the adjacent
+        # members of its group. It then pays no penalty for disagreeing with them, and pays only the net sum
+        # of those prices.
         net += table[after][UP_LAST] - table[after][DOWN_LAST] if after is not None else 0.0
         net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
 

@@ -52,7 +52,7 @@ _FLATTEST = 1e-150
 
 @dataclass(frozen=True, slots=True)
 class GapContribution:
-    """One agent's data for proving from the duality gap that its allocation is nearly optimal.
+    """The data with which one agent uses the duality gap to prove that its allocation is nearly optimal.
 
     Attributes:
         valuation: its private valuation v.
@@ -83,7 +83,9 @@ class GapContribution:
 
     @property
     def rounding(self) -> float:
-        """A bound, in money, on the rounding error of the lost surplus that ``missed`` computes."""
+        """A bound, in money, on the rounding error in the result of the method ``missed``, which computes
+        the agent's lost surplus (utility minus payment).
+        """
         v = self.valuation
         size = _gain(v, self.allocation, self.ideal)[1] if self.precise else abs(v.value(self.ideal))
         return ROUNDINGS * (size + abs(self.price) * self.ideal)
@@ -109,7 +111,8 @@ class GapContribution:
 
 
 class Taker(ABC):
-    """Base class for how an agent chooses the demands and prices that it sends, and how it updates prices.
+    """Base class for an agent's behaviour: choosing the demands and prices to send, and updating the link
+    prices.
 
     Attributes:
         contract: the agent's contract.
@@ -234,7 +237,8 @@ class Taker(ABC):
         self.spread = 1.0 / curvature
 
     def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
-        """Return the agent's data for this round's accuracy proof, and its contribution to the duality gap.
+        """Return the data that the agent needs to prove this round's allocation accurate, and the agent's
+        term of the duality gap.
 
         The optimal welfare is at most sum max(v_i - P_i x) + sum z_l c_l, and at least the welfare of the
         current feasible allocation. The difference is the duality gap. It is the sum over agents of lost

@@ -41,7 +41,7 @@ class UnicastTaker(Taker):
         return {name: (self.demand, z[name], rho, count, self.spread) for name in own}
 
     def read(self, tables: Tables) -> dict[str, LinkSums]:
-        """Replace the agents' individual quotes on each link by their sums."""
+        """Replace the agents' individual demands and prices on each link by their sums."""
         return self.contract.read(tables)
 
     def update(self, tables: Seen) -> float:
