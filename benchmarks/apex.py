@@ -54,8 +54,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=1500)
     parser.add_argument("--repeats", type=int, default=3)
     chosen = parser.parse_args()
-    # A vote needs 8 rounds to travel up and down the tree of depth 4. Pipeline 8 votes at a time, so that one
-    # decision completes in every round.
+    # A bidding round needs 8 message rounds to travel up and down the tree of depth 4. Overlap 8 bidding
+    # rounds, so that one decision completes in every message round.
     runs = [(measure(chosen.rounds, None), measure(chosen.rounds, 8)) for _ in range(chosen.repeats)]
     exchange, vote = ([statistics.median(one[k][m] for one in runs) for m in (0, 1)] for k in (0, 1))
     print(

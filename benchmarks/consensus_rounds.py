@@ -185,7 +185,8 @@ def rounds_by_numpy(
 
 
 def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float, float, float]:
-    """Estimate how much random message loss makes the median number of rounds to convergence vary.
+    """Estimate how much the median number of rounds to convergence varies between random patterns of
+    message loss.
 
     The median is sampled ``draws`` times. Return the samples' mean and the two ends of their 95 % interval.
     """

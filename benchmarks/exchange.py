@@ -21,7 +21,9 @@ NUMBERS = 33
 
 @dataclass(frozen=True)
 class Exchanged:
-    """An agent's result: the mean of its final vector. It shows that the agent processed its messages."""
+    """An agent's result: the mean of its final vector. The value serves to verify that the agent processed
+    its messages.
+    """
 
     mean: float
 

@@ -110,9 +110,8 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
                 await task
     return {
         "means": {i: report["result"]["mean"].hex() for i, report in reports.items()},
-        "seconds": launched
-        + seconds
-        - began[0],  # measured from round FIRST, in which the flood starts if there is one
+        # The time is measured from round FIRST. In a flooded run, the flood starts in that round.
+        "seconds": launched + seconds - began[0],
         "sent": sent[0],
         "rejected": reports["a01"]["rejected"],
         "grown": max(memory) - memory[0],

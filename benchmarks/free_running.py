@@ -26,7 +26,7 @@ GRAPHS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
 
 
 def play(graph: str, seed: int) -> dict[str, float]:
-    """Run one seed and return its error, duration and number of messages."""
+    """Run the scenario with one seed, and return the run's error, duration and number of messages."""
     began = time.process_time()
     with tempfile.TemporaryDirectory() as directory:
         result = run(

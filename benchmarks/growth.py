@@ -76,7 +76,9 @@ def build_link(mechanism: str, n: int) -> Arguments:
 
 
 def build_multicast(n: int) -> Arguments:
-    """Build a multicast scenario with three streams and n receivers at the four leaves of a backbone."""
+    """Build a multicast scenario with three streams and n receivers. The receivers are spread over the
+    four leaf nodes of a backbone network.
+    """
     leaves = ("w1", "w2", "e1", "e2")
     flows = {f"r{k:05d}": {"from": "studio", "to": leaves[k % 4], "group": f"g{k % 3}"} for k in range(n)}
     overrides = {"environment.flows": flows, "topology.links": "hub"}

@@ -1,4 +1,4 @@
-"""Scenarios, fault-free results for comparison, and progress tracking, shared by the fault benchmarks."""
+"""Helpers shared by the fault benchmarks: scenarios, fault-free reference results and progress tracking."""
 
 from __future__ import annotations
 
@@ -45,7 +45,8 @@ class Observer:
         self.warnings: list[str] = []
         self.killed = 0
         self.back: list[float] = []  # the times at which the broker was restarted
-        self.again: list[float] = []  # seconds from each restart until all agents had advanced
+        # Seconds from each broker restart until every agent had reached a later round.
+        self.again: list[float] = []
         self._pending: tuple[float, dict[str, int]] | None = None
 
     def watch(self, agent: str, info: Mapping[str, Any]) -> None:
@@ -113,8 +114,8 @@ _calm: dict[tuple[str, ...], tuple[float, float]] = {}
 
 
 async def reference(*overrides: str, scenario: str = SCENARIO) -> dict[str, Any]:
-    """Return the outcome of a fault-free run in virtual time, which runs with faults must reproduce. The
-    outcome is cached.
+    """Return the cached outcome of a fault-free run in virtual time. Every run with faults must produce
+    the same outcome.
     """
     key = (scenario, *overrides)
     if key not in _references:

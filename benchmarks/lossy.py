@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Lossy:
-    """A lossy network of protocol generators.
+    """A simulated network that loses messages. Each agent's protocol runs on it as a Python generator.
 
     Args:
         protocols: each agent's unstarted generator.

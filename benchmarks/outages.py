@@ -39,7 +39,7 @@ KILLED, FROZEN, DOWN = "a05", "a09", 30.0
 
 
 async def amnesia(k: int) -> dict[str, Any]:
-    """Crash five of 31 agents with state loss at random times during ratio consensus."""
+    """Crash five of 31 agents at random times during ratio consensus. The crashed agents lose their state."""
 
     async def attempt(observer: Observer, until: float) -> dict[str, Any]:
         rng, (first, _) = random.Random(k), await calm(scenario=RATIO)

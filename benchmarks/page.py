@@ -36,7 +36,7 @@ from vicinal.runner.record import parquet as record
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-# Settings that slow the scenario binary-tree-31 down to hours, so that it outlasts the measurements.
+# Settings that make the scenario binary-tree-31 run for hours, so that it outlasts the measurements.
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
 OFF, READER, BROWSER = "no page", "page, its events read", "page, drawn by Chromium"
 # Seconds to wait before measuring, after the page has started or stopped.
@@ -48,8 +48,8 @@ FLAGS += ["--disable-background-networking", "--disable-component-update"]
 
 @dataclass
 class Phase:
-    """The measurements of one time interval, during which the run's web page is off, is read by a client
-    that does not render it, or is open in a browser.
+    """The measurements of one time interval. During the interval, the run's web page is in one of three
+    states: off, read by a client that does not render it, or open in a browser.
 
     Attributes:
         kind: the condition: OFF, READER or BROWSER.
@@ -72,7 +72,7 @@ def command(*arguments: str) -> list[str]:
 
 @contextlib.contextmanager
 def page(run_dir: Path) -> Iterator[tuple[str, int]]:
-    """Serve the page of a run, and yield its URL and process id."""
+    """Serve the web page of a run, and yield the page's URL and the server's process id."""
     environment = {**os.environ, "PYTHONPATH": str(Path.cwd())}
     process = subprocess.Popen(
         command("page", str(run_dir), "--port", "0"), stdout=subprocess.PIPE, text=True, env=environment
@@ -136,7 +136,7 @@ def chromium() -> list[int]:
 
 
 def read_events(url: str, stop: threading.Event, phase: Phase) -> None:
-    """Read and count the page's events without rendering them."""
+    """Read and count the events that the server streams to the run's web page, without rendering them."""
     host = url.split("/")[2]
     connection = http.client.HTTPConnection(host, timeout=30)
     connection.request("GET", "/events")
@@ -191,7 +191,7 @@ def _measure(phase: Phase, seconds: float, server: list[int], drawing: list[int]
 
 
 def cost(seconds: float, times: int, kinds: list[str]) -> None:
-    """Print the rounds per second of one run with and without a page."""
+    """Print the rounds per second of one run, with and without its live web page."""
     with tempfile.TemporaryDirectory() as folder:
         run_dir = Path(folder) / "run"
         settings = [word for setting in ENDLESS for word in ("--set", setting)]

@@ -129,7 +129,9 @@ class Network:
         )
 
     async def wait_for_decision(self, after: float) -> float:
-        """Return the first time after ``after`` at which all members had confirmed a decision."""
+        """Wait until all members have confirmed the same decision, starting with the decision interval
+        that contains the time ``after``. Return the time at which the last confirmation arrived.
+        """
         number = int(after // self.interval)
         async with asyncio.timeout(HANG):
             while not self.is_confirmed(number):

@@ -63,7 +63,8 @@ class Audit:
         if any(entry.verdict != first.verdict for entry in others):
             yield f"agreement: {first.id} has different verdicts"
         balance = math.fsum(entry.payment or 0.0 for entry in entries)
-        # Payments must sum to zero, within the cost of one rounding unit (`step`) of every resource.
+        # Payments must sum to zero, up to rounding. The tolerance is the cost of one rounding unit (`step`)
+        # of every resource.
         price = max(sum(map(abs, entry.price)) for entry in entries)
         if abs(balance) > price * self._network.config.step:
             yield f"payments: those of {first.id} sum to {balance}"

@@ -95,7 +95,8 @@ class Trial:
         self._edges += [(NEWCOMER, other) for other in rng.sample(FOUNDERS, rng.randint(1, 2))]
         self._shares = dict(zip(FOUNDERS, rng.sample((0.0, 2.5, 3.5, 6.0), 4), strict=True))
         self._file = build_network(self.kind, self._edges, self._shares)
-        # Initial inputs are stored under the member's name, and later updates under a unique tag.
+        # Keep every private input so that decisions can be checked later. The key is the member's name for an
+        # initial input, and a unique tag for an update.
         self._inputs = {name: draw_input(self.kind, rng, START) for name in FOUNDERS + NEWCOMER}
         self.network = VirtualStandingNetwork(
             self._file.config, {}, start=START, seed=seed, fate=self._deliver

@@ -114,8 +114,8 @@ def rounds_to(scenario: LoadedScenario, accuracy: float) -> int | None:
 
 
 def scale(agents: int) -> str:
-    """Run a random network with 0.3 links per agent to an accuracy of 1e-4. Return a table row with its
-    rounds, CPU time and memory.
+    """Run a random network with ``0.3 * agents`` links until it reaches an accuracy of 1e-4. Return a
+    table row with the number of rounds, the CPU time and the memory use.
     """
     drawn = [f"environment.draw.agents={agents}", f"environment.draw.links={3 * agents // 10}"]
     scenario = load_scenario("trading-links-1000", drawn)

@@ -49,7 +49,9 @@ class Wiring:
         self.back = np.array(back)
 
     def arriving(self, draws: int, loss: float, draw: Draw) -> Array:
-        """Sample which messages arrive, in order of receiver and then sender."""
+        """Sample which messages arrive. The random numbers are used in order of receiver, and then of
+        sender.
+        """
         arrive = np.broadcast_to(self.there, (draws, *self.there.shape)).copy()
         if loss:
             arrive[:, self.there] = draw(int(self.degree.sum())) >= loss

@@ -86,4 +86,4 @@ def is_running(pid: int) -> bool:
         # A process that has exited keeps its id, in state Z, until its parent waits for it.
         return not Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith(b"Z")
     except OSError:
-        return True  # macOS has no /proc
+        return True  # Assume that the process is running if /proc cannot be read, as on macOS.

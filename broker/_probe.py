@@ -91,7 +91,8 @@ class BrokerProbe:
         return await self._take_retained(b"retained")
 
     async def publishes_wills(self) -> bool:
-        """Return whether the last will of a broken connection reaches a later subscriber.
+        """Return whether the broker publishes a last will when a connection breaks, and retains it for a
+        client that subscribes afterwards.
 
         Raises:
             BrokerRefused: if the broker refuses a connection that has a last will.
@@ -100,7 +101,9 @@ class BrokerProbe:
         return await self._take_retained(b"will")
 
     async def leave_will(self) -> None:
-        """Connect with a last will and break the connection. Raise ``BrokerRefused`` if that is refused."""
+        """Connect with a last will, and then break the connection. Raise ``BrokerRefused`` if the broker
+        refuses connections that have a last will.
+        """
         try:
             async with _Session(self, Will(self.topic, b"will")) as session:
                 await session.transport._abort()

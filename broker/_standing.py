@@ -1,5 +1,5 @@
-"""Topics and broker permissions of a standing network: one that stays up and decides repeatedly, and in
-which every agent has its own owner.
+"""Topics and broker permissions of a standing network. In such a network, the agents run continuously and
+make one decision after another, and every agent has its own owner.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class MemberTopics:
 
     @property
     def from_owner(self) -> tuple[str, ...]:
-        """The topics on which the owner publishes."""
+        """The topics on which the member's owner publishes to the agent."""
         return self.set_input, self.acknowledgement
 
     @property
@@ -45,7 +45,7 @@ class MemberTopics:
 
 
 def owner_user(member: str) -> str:
-    """Return the broker user name of a member's owner."""
+    """Return the broker user name of the owner who supplies this member's private input."""
     return f"owner-{member}"
 
 

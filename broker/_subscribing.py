@@ -19,7 +19,8 @@ WINDOW = 8
 async def subscribe_in_batches(
     transport: Transport, topics: Sequence[str], send: Callable[[Sequence[str]], Awaitable[Sequence[int]]]
 ) -> None:
-    """Subscribe to all topics with ``send``, which sends one packet and returns the codes of its SUBACK.
+    """Subscribe to all topics in batches. The function ``send`` sends one SUBSCRIBE packet and returns the
+    codes in the broker's SUBACK.
 
     Raises:
         NotPermitted: naming every filter that the broker refused.

@@ -69,7 +69,9 @@ class Grant:
 
 
 def agent_user(agent: str) -> str:
-    """Return an agent's broker user name. The prefix avoids clashes with hosts and observers."""
+    """Return an agent's broker user name. Its prefix keeps it distinct from the user names of host
+    processes and observers.
+    """
     return f"agent-{agent}"
 
 
@@ -175,8 +177,8 @@ def nats_subjects(topic: str) -> list[str]:
     # NATS separates levels with dots. No escaping is needed, because vicinal's topics cannot contain dots
     # (see topics.LEVEL).
     subject = topic.replace("/", ".").replace("+", "*").replace("#", ">")
-    # In MQTT the filter a/# also matches the topic a. The server requires permission for both, so return both
-    # subjects.
+    # In MQTT, the filter "a/#" also matches the topic "a". NATS needs a separate permission for each, so
+    # return both subjects.
     return [subject, subject[:-2]] if subject.endswith(".>") else [subject]
 
 

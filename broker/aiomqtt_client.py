@@ -136,7 +136,8 @@ class AiomqttTransport(Transport):
             sender.cancel()
             watcher.cancel()
             await asyncio.wait({sender, watcher})
-            with contextlib.suppress(aiomqtt.MqttError):  # the connection broke, or the peer does not read
+            # Ignore the error if the connection has broken or the broker has stopped reading.
+            with contextlib.suppress(aiomqtt.MqttError):
                 await client.__aexit__(None, None, None)
         finally:
             await client.cut()
@@ -193,7 +194,8 @@ def _secured(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSo
 
 
 class _Client(aiomqtt.Client):
-    """An aiomqtt client that delivers messages directly and cleans up after a missing CONNACK.
+    """An aiomqtt client that passes incoming messages straight to a callback. It also cleans up if the
+    broker never sends CONNACK.
 
     Attributes:
         failure: the exception that ``on_message`` raised, or None.
@@ -275,7 +277,9 @@ class _Client(aiomqtt.Client):
         self._loop.call_soon_threadsafe(register)
 
     async def _misc_loop(self) -> None:
-        """Run paho's keep-alive, and close the connection if its socket has an error."""
+        """Run the keep-alive checks of the paho library, and close the connection if the socket has an
+        error.
+        """
         while self._client.loop_misc() == MQTTErrorCode.MQTT_ERR_SUCCESS:
             await asyncio.sleep(_CHECK_EVERY)
             sock = self._client.socket()

@@ -152,8 +152,8 @@ class Prefix:
     __slots__ = ("head",)
 
     def __init__(self, run: str, src: str, incarnation: int, since: int = 0) -> None:
-        # A message is a MessagePack array of nine values (first byte 0x99). Four are packed here, and
-        # `encode` appends the other five.
+        # A message is a MessagePack array of nine values (first byte 0x99). The first four values are packed
+        # here, and `encode` appends the other five.
         self.head = b"\x99" + pack(run) + pack(src) + pack(incarnation) + pack(since)
 
 

@@ -95,7 +95,8 @@ class FaultyLinks:
         self._rates, self._by_link, self._slow = rates, dict(by_link or {}), dict(slow or {})
         self._barriers = tuple(barriers)
         self._until, self._base = until, base
-        # The time span of all cuts and partitions. Most deliveries fall outside it and skip the check.
+        # The time from the start of the first link cut or partition to the end of the last one. Most messages
+        # are sent outside this span, so they need not be checked against each cut and partition.
         self._standing = (
             min((b.start for b in self._barriers), default=math.inf),
             max((b.end for b in self._barriers), default=-math.inf),

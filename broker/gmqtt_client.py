@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 KEEPALIVE = 30
 # The CONNACK code of a broker that is starting or stopping. The client should retry later.
 _UNAVAILABLE = 3
-# Seconds to wait for a clean disconnect if the peer does not read.
+# Seconds to wait for a clean disconnect if the broker has stopped reading.
 CLOSE_TIMEOUT = 5.0
 
 # Silence gmqtt's logger, because this adapter raises its errors as exceptions.
@@ -102,7 +102,8 @@ class GmqttTransport(Transport):
             raise BrokerUnreachable(f"{self.address}: cannot subscribe, not connected")
         answer: asyncio.Future[Sequence[int]] = asyncio.get_running_loop().create_future()
         mid = client.subscribe([gmqtt.Subscription(topic) for topic in topics])
-        client.subscriptions.clear()  # gmqtt would keep every filter and scan them all at each SUBACK
+        # Clear gmqtt's list of topic filters, because gmqtt would scan the whole list for each SUBACK.
+        client.subscriptions.clear()
         client.awaited[mid] = answer
         try:
             async with asyncio.timeout(timeout):
@@ -132,7 +133,7 @@ class GmqttTransport(Transport):
             async with asyncio.timeout(CLOSE_TIMEOUT):
                 await link.goodbye()
         except TimeoutError:
-            pass  # the peer does not read, so the buffered messages are lost
+            pass  # The broker has stopped reading, so the buffered messages are lost.
         finally:
             await link.abort()
 
@@ -214,6 +215,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._expected = 0  # the length of the partial packet, if known
         self._out: list[bytes] = []  # output of the current event loop iteration
         self._room = 0  # The number of bytes that still fit in the write buffer.
+
         # The flag `_held` is true while reading from the socket is paused. It is not named `_paused`, because
         # asyncio uses that attribute for paused writing.
         self._reading = self._held = False
@@ -261,7 +263,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         try:
             self._take(data)
         except BaseException:
-            self._transport.abort()  # the event loop does the same when data_received raises
+            # Close the connection, as the event loop does when data_received raises an exception.
+            self._transport.abort()
             raise
         if not self._held and not self._transport.is_closing():
             self._transport.resume_reading()
@@ -273,7 +276,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         if self._incomplete:
             self._incomplete += data
             if len(self._incomplete) < self._expected:
-                return  # wait for the whole packet, to avoid copying it on every read
+                # Wait until the packet is complete, to avoid copying the partial packet on every read.
+                return
             data = bytes(self._incomplete)
             self._incomplete.clear()
         on_message, left = self._on_message, TURN
@@ -307,7 +311,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
                 return self._pause(data[start:])
             left -= 1
             kind = data[start]
-            if kind & 0xF6 == 0x30:  # PUBLISH at QoS 0, retained or not: the only QoS we subscribe at
+            # Match a PUBLISH packet at QoS 0, retained or not. All subscriptions use QoS 0.
+            if kind & 0xF6 == 0x30:
                 text = body + 2
                 payload = text + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
                 if payload > stop:

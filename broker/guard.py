@@ -1,4 +1,5 @@
-"""A guard process that stops a broker server when the process that launched the guard (the owner) dies.
+"""A guard process that stops a broker server when its owner dies. The owner is the process that launched
+the guard.
 
 The guard uses only the standard library, so that it starts in 15 ms.
 

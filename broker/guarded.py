@@ -155,8 +155,9 @@ def _kill(pid: int) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-# This process holds one pipe to each guard process, which stops its broker when the pipe closes. A forked
-# child must close its copies, or the broker would outlive this process. Exec closes them automatically.
+# This process holds one pipe to each guard process, and a guard stops its broker when that pipe closes. A
+# forked child must close its copies of the pipes, or the brokers would outlive this process. A child that
+# calls exec closes them automatically.
 _lifelines: set[int] = set()
 
 

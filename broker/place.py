@@ -24,7 +24,7 @@ ROOM = 16_000_000
 
 
 def make(avoid: Path | None = None) -> Path:
-    """Create a private directory (mode 0700) in the first candidate folder with enough space.
+    """Create a private directory (mode 0700) in the first candidate folder that has enough free space.
 
     Args:
         avoid: a folder that failed before, which is tried last.

@@ -137,7 +137,7 @@ class Proxy:
 
     def _generator(self, client: Client, up: bool) -> random.Random:
         # Keep a client's random generator across reconnections. A newly seeded generator would make each of
-        # its connections start with the same losses.
+        # the client's connections start with the same packet losses.
         name = client.user if client.user is not None else client.client_id
         if (name, up) not in self._generators:
             self._generators[name, up] = random.Random(f"{self._seed} {name} {up}")

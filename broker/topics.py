@@ -44,7 +44,7 @@ class Topic:
 
     @classmethod
     def parse(cls, text: str) -> Topic:
-        """Read a topic.
+        """Parse a topic string into its parts.
 
         Raises:
             BadTopic: if ``text`` is not one of the five forms above.

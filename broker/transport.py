@@ -32,7 +32,7 @@ class BrokerError(Exception):
 
 
 class BrokerUnreachable(BrokerError):
-    """No MQTT broker answered: connection refused, dropped before CONNACK, or silent until the time limit."""
+    """No MQTT broker answered. The connection was refused, was closed before CONNACK, or timed out."""
 
 
 class BrokerRefused(BrokerError):
@@ -50,7 +50,9 @@ class BadCertificate(BrokerError):
 
 
 class NotPermitted(BrokerError):
-    """The broker refused a subscription. Mosquitto never reports this, and filters at delivery instead."""
+    """The broker refused a subscription. Mosquitto never causes this error: it accepts the subscription
+    and withholds the forbidden messages instead.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +99,7 @@ class Address:
 
     @classmethod
     def at(cls, place: Mapping[str, Any], user: str | None, password: str | None) -> Address:
-        """Build an address from the output of ``place`` and a user's credentials."""
+        """Build an address from a user's credentials and the JSON data that ``Address.place`` returned."""
         others = tuple((str(host), int(port)) for host, port in place.get("others", ()))
         return cls(user=user, password=password, others=others, **{name: place[name] for name in _PLACE})
 
@@ -128,7 +130,8 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
         raise ValueError(f"broker URL {shown!r}: nothing may follow the port")
     tls = parts.scheme == "mqtts"
     for name, value in (("ca", ca), ("cert", cert), ("key", key)):
-        if value is not None and not tls:  # a user that passes a certificate expects encryption
+        # A user who passes a certificate expects encryption, so reject a URL without TLS.
+        if value is not None and not tls:
             raise ValueError(
                 f"broker URL {shown!r}: {name} = {value} is of no use without TLS; expected mqtts://"
             )

@@ -33,8 +33,8 @@ class ExpectedField(NamedTuple):
 
 
 def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Check:
-    """Return a check that the agents' results match the expected ``fields``. If the check fails, its message
-    names the agents and fields that differ.
+    """Compare the agents' results with the expected ``fields``, and return the outcome as a ``Check``. On
+    failure, its message names the agents and fields that differ.
     """
     wrong = [
         one

@@ -39,7 +39,9 @@ def size_of(folder: Path) -> int:
 
 
 async def measure(folder: Path, out: Callable[[str], object]) -> None:
-    """Publish the statuses to a broker that stores its files in ``folder``, and report the store's size."""
+    """Publish agents' retained status messages to a broker that stores its files in ``folder``. Report the
+    disk space that they take.
+    """
     place.MEMORY = folder
     names = [topics.status("store", f"a{k:04}") for k in range(AGENTS)]
     grant = access.Grant("speaker", access.new_password(), tuple(names), tuple(names[-1:]))
@@ -56,7 +58,8 @@ async def measure(folder: Path, out: Callable[[str], object]) -> None:
             payload = k.to_bytes(2, "big") * (BYTES // 2)
             for name in names:
                 client.publish(name, payload, retain=True)
-            while await heard.get() != payload:  # messages are ordered, so wait only for the last one
+            # Messages arrive in order, so it is enough to wait for the last one.
+            while await heard.get() != payload:
                 pass
             size = size_of(folder)
             largest = max(largest, size)

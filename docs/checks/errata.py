@@ -27,7 +27,7 @@ HOP = {i: {r: next(j for j in HEARS[i] if D[j][r] == D[i][r] - 1) for r in OTHER
 for me in range(N):
     HOP[me][me] = min(HEARS[me], key=lambda j, me=me: (D[j][me], j))
 ECHO = {i: D[HOP[i][i]][i] for i in range(N)}
-ONE = dict.fromkeys(ECHO, 1)  # the exponent of xi as printed in the thesis; ECHO is the corrected one
+ONE = dict.fromkeys(ECHO, 1)  # The thesis prints 1 as the exponent of xi. ECHO holds the corrected exponents.
 
 # The optimum for private goods solves 2 theta_i x_i + sigma_i = lambda for all i, with sum x = c.
 A = -0.5 / THETA
@@ -46,31 +46,35 @@ def proxies(y: np.ndarray) -> np.ndarray:
 
 
 def private_nash(c: float) -> np.ndarray:
-    """Return the equilibrium demands y of thesis (4.48). Passing c = 0 gives the printed formula."""
+    """Return the private-goods equilibrium demands y from equation (4.48) of the thesis. Passing c = 0
+    gives the uncorrected formula, as the thesis prints it.
+    """
     return np.asarray((N - 1) / N * (X - c / N) + PRIVATE * LAMBDA / N)
 
 
 def public_nash() -> np.ndarray:
-    """Return the public-goods equilibrium demands y of thesis (4.59)."""
+    """Return the public-goods equilibrium demands y from equation (4.59) of the thesis."""
     return np.asarray(LEVEL + MU / (PUBLIC * N))
 
 
 def decoded(i: int, q: np.ndarray, echo: dict[int, int]) -> tuple[float, float]:
-    """Recover agent i's own demand Z_i^i and the others' total demand S_i from the scaled copies of the
-    demands (proxies) that its neighbours send.
+    """Recover agent i's own demand Z_i^i and the other agents' total demand S_i. Both are computed from
+    the proxies that i's neighbours send, which are scaled copies of the demands.
     """
     s = sum(q[HOP[i][r]][r] / XI ** max(1, D[i][r] - 1) for r in OTHERS[i])
     return q[HOP[i][i]][i] / XI ** echo[i], s
 
 
 def private_response(i: int, q: np.ndarray, c: float, echo: dict[int, int]) -> float:
-    """Return the best response y_i of thesis (4.63). Passing c = 0 gives the printed formula."""
+    """Return the private-goods best response y_i from equation (4.63) of the thesis. Passing c = 0 gives
+    the uncorrected formula, as the thesis prints it.
+    """
     z, s = decoded(i, q, echo)
     return float(s / (N - 1) - c / N + ((z + s) / PRIVATE - SIGMA[i]) / (2 * THETA[i]))
 
 
 def public_response(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
-    """Return the public-goods best response y_i, which solves thesis (4.74b)."""
+    """Return the public-goods best response y_i, which solves equation (4.74b) of the thesis."""
     z, s = decoded(i, q, echo)
     p = PUBLIC * ((N - 1) * z - s)
     # Solve for y: (2 theta (y + s)/N + sigma - p)/N + delta xi^2 (z - y) = 0.
@@ -94,13 +98,17 @@ def _private(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
 
 
 def squares(i: int, y: np.ndarray, q: np.ndarray, last: list[int]) -> float:
-    """Return the three quadratic tax terms of thesis (4.16a). ``last`` is the index set of the last sum."""
+    """Return the sum of the three quadratic tax terms in equation (4.16a) of the thesis. The third term is
+    a sum over the agents in ``last``.
+    """
     first = (q[i][i] - XI * y[i]) ** 2 + sum((q[i][r] - XI * y[r]) ** 2 for r in HEARS[i])
     return float(first + sum((q[i][r] - XI * q[HOP[i][r]][r]) ** 2 for r in last))
 
 
 def errata_of_the_contracts() -> None:
-    """Print the worst agent's error under the printed and the corrected formulas, for errata E1 to E4."""
+    """For errata E1 to E4, print the largest error of any agent under the published formula and under the
+    corrected formula.
+    """
     y, public = private_nash(C), public_nash()
     q = proxies(y)
     far = {i: [r for r in OTHERS[i] if r not in HEARS[i]] for i in range(N)}
@@ -153,7 +161,9 @@ def errata_of_the_contracts() -> None:
 
 
 def errata_of_the_summary_mechanism() -> None:
-    """Print errata E5 and E6 on a random tree, and E12 on a binary tree, a path and a star of 31 agents."""
+    """Print the figures for the errata of the summary mechanism. E5 and E6 use a random tree. E12 uses a
+    binary tree, a path and a star, each with 31 agents.
+    """
     tree = nx.random_labeled_tree(12, seed=3)
     y = RNG.normal(size=12)
     hop = {
@@ -214,8 +224,8 @@ def errata_of_the_proofs() -> None:
     def row(a: float) -> float:
         return s * abs(1 / (n - 1) - a / delta) + echo * a / delta
 
-    # Check that two formulas of the thesis agree: the difference between the two sides of (4.67), divided by
-    # delta, should equal (4.65) minus 1.
+    # Check that equations (4.65) and (4.67) of the thesis agree. Subtracting one side of (4.67) from the
+    # other and dividing by delta should give the value of (4.65) minus 1.
     x = 1.5  # the point at which to evaluate v' = 2 theta x + sigma; v'' = 2 theta is constant
     wrong = []
     for inverse in (-1 / (2 * THETA[i] * x + SIGMA[i]), -1 / (2 * THETA[i])):

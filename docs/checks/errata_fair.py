@@ -41,7 +41,9 @@ def demand(price: float, theta: float, eps: float) -> float:
 
 @functools.cache
 def shares(high: int, eps: float) -> tuple[float, float]:
-    """Return the shares of a high type and a low type when ``high`` households have the high type."""
+    """Return the share of a high-type household and that of a low-type household, when ``high`` households
+    have the high type.
+    """
 
     def off(price: float) -> float:
         total = high * demand(price, HIGH, eps) + (N - high) * demand(price, LOW, eps)
@@ -64,7 +66,9 @@ def bounds(eps: float) -> tuple[float, float]:
 
 
 def condition(eps: float, *, supplier: bool) -> float:
-    """Return H of thesis (5.12): the smallest expected loss of total welfare caused by a misreport."""
+    """Return the quantity H from equation (5.12) of the thesis. H is the smallest expected loss of total
+    welfare that a misreport causes.
+    """
 
     def together(m: int, true: float, report: int) -> float:
         """Return the true welfare when m other agents have the high type, and an agent of type ``true``
@@ -84,8 +88,8 @@ def condition(eps: float, *, supplier: bool) -> float:
 
 
 def spreads(eps: float) -> tuple[float, float]:
-    """Return the smallest and the largest standard deviation of the households' taxes under any optimal
-    tax rule, when ten households have the high type.
+    """Return the minimum and the maximum, over all optimal tax rules, of the standard deviation of the
+    households' taxes. Ten households have the high type.
 
     The linear program minimises expected taxes >= 0 that cover the supply and are incentive compatible. Taxes
     may depend on the number of high types from 1 to 40. Larger numbers are very unlikely and count as 40.
@@ -131,8 +135,9 @@ def peak_price() -> tuple[float, float, float]:
 
 
 def room(eps: float, high: int) -> float:
-    """Return the thesis's quantity Delta for its linear example (50 agents, theta 1 or 0.75), when
-    ``high`` other agents have the high type. A negative value means that some agent gains by misreporting.
+    """Return the quantity Delta for the linear example in the thesis, which has 50 agents with theta equal
+    to 1 or 0.75. ``high`` is the number of other agents that have the high type. A negative Delta means
+    that some agent gains by misreporting.
     """
 
     def linear(m: int) -> tuple[float, float]:

@@ -60,8 +60,8 @@ def line(eta: float) -> dict[str, UnicastContract]:
 
 
 def e1() -> tuple[float, float]:
-    """Return the most that an agent gains by inflating its quoted price q2 at the multicast equilibrium,
-    under the printed rule and under the corrected rule.
+    """Return the most that an agent can gain at the multicast equilibrium by overstating the price q2 in
+    its message. The first value is for the published rule, and the second for the corrected rule.
     """
     gains = []
     for printed in (True, False):
@@ -85,7 +85,9 @@ def e1() -> tuple[float, float]:
 
 
 def e2() -> tuple[float, float]:
-    """Return the largest gain from deviating in unicast, for eta = 3 (which the text allows) and 0.02."""
+    """Return the largest gain from deviating at the unicast equilibrium, for two values of the parameter
+    eta: 3, which the published text allows, and 0.02.
+    """
     gains = []
     for eta in (3.0, 0.02):
         contracts = line(eta)
@@ -96,8 +98,8 @@ def e2() -> tuple[float, float]:
 
 
 def e3() -> tuple[float, float]:
-    """Return the errors of two formulas for the second derivative of -zeta (rho - r)^2 at zeta = 3: the
-    printed -2 and the corrected -2 zeta.
+    """Return the errors of two formulas for the second derivative of -zeta (rho - r)^2 at zeta = 3. The
+    published formula is -2, and the corrected one is -2 zeta.
     """
     zeta, r, h = 3.0, 0.7, 1e-3
 
@@ -109,7 +111,9 @@ def e3() -> tuple[float, float]:
 
 
 def e5() -> tuple[float, float]:
-    """Return the change in b's share as a's demand falls from 1e-12 to 0, and from 2e-12 to 1e-12."""
+    """Test whether agent b's share is continuous in agent a's demand. Return the change in the share as
+    the demand falls from 1e-12 to 0, and as it falls from 2e-12 to 1e-12.
+    """
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0})
     x = [limit(link, {"a": y, "b": 1.0}) for y in (0.0, 1e-12, 2e-12)]
     return abs(x[1] - x[0]), abs(x[2] - x[1])
@@ -146,8 +150,9 @@ def e4() -> tuple[float, float]:
 
 
 def e6() -> tuple[float, float]:
-    """Return an agent's tax when all demands and rho are 0, for two values of the factor r that scales
-    demands to the capacity c: the printed r = c/0, and the corrected r = 0.
+    """Return an agent's tax when all demands and rho are 0. The tax depends on the factor r that scales
+    the demands to the capacity c. The first value uses the published r = c/0, and the second uses the
+    corrected r = 0.
     """
     link, names = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
     contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in names}
@@ -160,7 +165,9 @@ def e6() -> tuple[float, float]:
 
 
 def e9() -> tuple[float, float]:
-    """Return the error of dx_i/dy_i in thesis (3.40c), without and with its missing denominator."""
+    """Return the error of the derivative dx_i/dy_i in equation (3.40c) of the thesis: first as published,
+    and then with the missing denominator restored.
+    """
     y, a, c, theta, i, h = np.array([2.0, 3.0, 1.5]), np.array([1.0, 0.5, 2.0]), 3.0, 0.1, 1, 1e-6
 
     def x(y: np.ndarray) -> float:
@@ -196,8 +203,8 @@ def e12() -> tuple[float, float]:
 
 
 def e11() -> tuple[float, float]:
-    """Return the relative tax imbalance for the first of five linear constraints, when the refund uses the
-    printed coefficient A_kl and when it uses the corrected A_lk.
+    """Return the relative tax imbalance for the first of five linear constraints. The first value uses the
+    published coefficient A_kl in the refund, and the second uses the corrected A_lk.
     """
     from vicinal.mechanisms.network.contracts.balance import everywhere, powers
 
@@ -220,8 +227,8 @@ def e11() -> tuple[float, float]:
 
 
 def e13() -> tuple[float, float]:
-    """Return two figures for a public good with a cap: the distance of an inefficient equilibrium from the
-    optimum, and the distance in vicinal, which is 0 if vicinal rejects the problem.
+    """Evaluate a public good whose level is capped. Return the distance of an inefficient equilibrium from
+    the optimum, and the same distance in vicinal. The second value is 0 if vicinal rejects the problem.
     """
     from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 
@@ -235,7 +242,7 @@ def e13() -> tuple[float, float]:
     try:
         RowConstraint("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
     except ValueError:
-        return off, 0.0  # the cap is rejected, so the inefficient equilibrium cannot occur
+        return off, 0.0  # vicinal rejects this constraint, so the inefficient equilibrium cannot occur.
     return off, off
 
 
@@ -254,7 +261,9 @@ ROWS = {
 
 
 def main() -> None:
-    """Print the printed and the corrected figure of the errata named on the command line, or of all."""
+    """For each erratum, print one value for the published formula and one for the corrected formula. The
+    command line selects the errata; the default is all of them.
+    """
     for name in sys.argv[1:] or ROWS:
         words, check = ROWS[name]
         printed, corrected = check()

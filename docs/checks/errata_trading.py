@@ -25,8 +25,8 @@ SUPPLIES = {**{f"l{j}": 1.0 for j in range(1, 7)}, "l7": 2.0}
 
 
 def penalised() -> tuple[float, float]:
-    """Erratum T1: return what an agent gets (0) and what it could get by deviating (1), for bids that meet
-    both published equilibrium conditions.
+    """Erratum T1: show a profitable deviation from bids that meet both published equilibrium conditions.
+    Return the amount that an agent gets (0) and the amount that it could get by deviating (1).
     """
     post = Post({"l1": 1.0, "l2": 1.0, "l3": 1.0}, {"a1": ("l1", "l2"), "a2": ("l2", "l3")}, 0.0)
     bids = {"a1": {"l1": 1.0, "l2": None}, "a2": {"l2": None, "l3": 1.0}}
@@ -42,7 +42,9 @@ def wasteful() -> tuple[float, float]:
 
 
 def unspent() -> tuple[float, float]:
-    """Erratum T3: return the budget spent at an equilibrium, and the spending that the paper requires."""
+    """Erratum T3: return how much an agent spends at an equilibrium, and how much the paper says it must
+    spend.
+    """
     post = Post({"l1": 1.0}, {"a1": ("l1",)}, 0.0)
     assert post.is_equilibrium({"a1": {"l1": 0.5}})
     return 0.5, 1.0

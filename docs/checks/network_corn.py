@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 LIMIT = 700
 FLOOR = 1e-6
-# Each row holds a price update rule, its published rounds to the errors 1e-2 / 1e-4 / 1e-6, and whether those
-# rounds were used to fit this instance.
+# Each row holds a price update rule, the published numbers of rounds that it needs to reach errors of 1e-2,
+# 1e-4 and 1e-6, and a flag. The flag is true if this instance was chosen to match those numbers.
 ROUNDS = (
     (Dynamics("padr"), "4/5/6", True),
     (Dynamics("fast"), "5/6/8", True),
@@ -51,7 +51,8 @@ ROUNDS = (
     (Dynamics("constant", gamma=0.3), "14/33/52", False),
     (Dynamics("constant", gamma=3.0), "never", False),
 )
-# Each row: the naive iteration's step size, its initial price, and the published rounds.
+# Each row holds a step size and an initial price for the naive price iteration, followed by the published
+# numbers of rounds to reach each tolerance.
 NAIVE = ((0.1, 2.0, "50/111/172"), (1.0, 2.0, "23/27/30"), (5.0, 2.0, "never"), (20.0, 2.0, "never"))
 
 

@@ -38,7 +38,7 @@ from vicinal.runner.record import parquet as record
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("corn-5", "abilene-18", "nsfnet-24", "wireless-8", "microgrid-7", "multicast-9")
-# The values of `mechanism.balance` that benchmarks/mechanisms.md uses instead of a scenario's own value.
+# Overrides of `mechanism.balance`, by scenario. They match the settings used in benchmarks/mechanisms.md.
 BALANCE = {"wireless-8": "everywhere"}
 # Stop after LIMIT steps, or when the gap is below LEAST times the welfare and thus mostly rounding error.
 LEAST, LIMIT = 1e-9, 1000

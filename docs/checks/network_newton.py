@@ -59,7 +59,8 @@ def main() -> None:
                 fits = not checks.lonely(contracts, best, 1e-7)
             if not fits and kind == "multicast":
                 other += 1
-                # Unless every link serves two groups (assumption A4), no prices lead to the optimum.
+                # Skip this instance. Prices can lead to the optimum only if every link serves at least two
+                # multicast groups (assumption A4).
                 continue
             found = errors(contracts, best, "newton", MOVES if fits else LONG)
             late = max((k + 1 for k, e in enumerate(found) if e >= TOLERANCE), default=0)

@@ -99,7 +99,8 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
         contracts[name] = UnicastContract(name, family(w, s), [links[link] for link in route])
     try:
         best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
-    except NotSolved:  # with linearly dependent links, the reference optimum is not accurate enough
+    except NotSolved:
+        # The central solver is not accurate enough if the links' constraints are linearly dependent.
         return None
     least = POSITIVE * max(best.values())
     enough = all(sum(best[i] > least for i in link.coefficients) >= 2 for link in links.values())
@@ -107,7 +108,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
 
 
 def networks(seed: int) -> Iterator[dict]:
-    """Yield ``EACH`` networks for every route model."""
+    """Yield ``EACH`` random networks for each way of generating routes in ``MODELS``."""
     for model in MODELS:
         rng, found = random.Random(f"{seed} {model.__name__}"), 0
         while found < EACH:

@@ -40,14 +40,14 @@ TOLERANCES = (1e-2, 1e-4, 1e-6)
 
 
 def error(step: Step, optimum: NetworkOptimum) -> float:
-    """Return the largest distance from the optimum, relative to the largest share."""
+    """Return the largest error of any agent's allocation, divided by the largest optimal allocation."""
     off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
     return off / max(optimum.allocation.values())
 
 
 def proved(step: Step, tolerance: float) -> bool:
-    """Return whether this iteration's duality gap proves that every agent's share is within ``tolerance``.
-    This applies the same test that the agents use.
+    """Return whether this iteration's duality gap proves that every agent's share is within ``tolerance``
+    of the optimum. The agents use the same test.
     """
     largest = max(share.allocation for share in step.shares.values())
     return all(c.holds(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())

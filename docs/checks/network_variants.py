@@ -99,7 +99,9 @@ def move(links: Links, z: np.ndarray, y: np.ndarray, spread: np.ndarray, variant
 
 
 def model(hessian: np.ndarray, excess: np.ndarray, z: np.ndarray) -> tuple[np.ndarray, float]:
-    """Minimise the dual's quadratic model at z over prices >= 0, and return the point and the decrease."""
+    """Minimise the quadratic approximation of the dual function around z, subject to prices >= 0. Return
+    the minimiser and the predicted decrease.
+    """
     free = (z > 0.0) | (excess > 0.0)
     d = np.zeros(len(z))
     for _ in range(100):
@@ -117,7 +119,9 @@ def model(hessian: np.ndarray, excess: np.ndarray, z: np.ndarray) -> tuple[np.nd
 
 
 class Newton:
-    """The state of the projected Newton iteration (variant "whole H")."""
+    """The state of the projected Newton iteration, which uses the full Hessian. The output calls this
+    variant "whole H".
+    """
 
     def __init__(self) -> None:
         self.part, self.times, self.promised, self.kept = 0.05, 1.0, 0.0, None

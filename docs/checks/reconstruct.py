@@ -55,8 +55,8 @@ def main() -> None:
             demands = [float(message[row, 0]) / damping for message in inbox]
             # After receiving only zeros, an agent sends -c/N plus its demand at price 0.
             at_zero = next(y for y in demands if y) + c / n
-            # The last demand is the equilibrium message (4.48), which reveals the allocation at the final
-            # price.
+            # The agent's last demand is its equilibrium message, given by equation (4.48) of the thesis.
+            # Solve that equation for the agent's allocation at the final price.
             at_price = (demands[-1] - known.parameters["delta"] * price / n) * n / (n - 1) + c / n
             theta = price / (2 * (at_price - at_zero))
             sigma = -2 * theta * at_zero

@@ -1,4 +1,5 @@
-"""Count the rounds on the bundled trees for each parameter choice and learning dynamic.
+"""Count the rounds to convergence on the example trees, for each choice of parameters and each learning
+dynamic.
 
     .venv/bin/python docs/checks/rounds.py
 

@@ -51,8 +51,9 @@ def drawn(seed: int, mechanism: str) -> dict:
 
 
 def played(seed: int, mechanism: str) -> tuple[int, float, int]:
-    """Run a scenario. Return its rounds, its relative error, and the smallest number of agents, over all
-    goods, whose optimal share lies strictly between floor and ceiling.
+    """Run a scenario, and return its number of rounds, its relative error and a count of agents. For each
+    good, count the agents whose optimal share lies strictly between their floor and ceiling; the smallest
+    count is returned.
     """
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "drawn.json"

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def main() -> None:
-    """Run the tree and print the message errors per round."""
+    """Run the summary mechanism on a binary tree, and print the error of its messages in each round."""
     agents = int(sys.argv[1]) if len(sys.argv) > 1 else 65_535
     loaded = load_scenario(
         "summary-tree-1023",

@@ -1,4 +1,5 @@
-"""Count the rounds of the summary variants on several graphs, for benchmarks/mechanisms.md.
+"""Count the rounds that each variant of the summary mechanism needs on several graphs. The results appear
+in benchmarks/mechanisms.md.
 
     python docs/checks/summary_rounds.py
 

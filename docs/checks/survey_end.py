@@ -35,7 +35,9 @@ def diameter(graph: Graph) -> int | None:
 
 
 def leaves(graph: Graph) -> list[tuple[int, int]]:
-    """Simulate discovery, and return each agent's stopping round and its value for the diameter."""
+    """Simulate graph discovery. For each agent, return the round in which it stops and the diameter that
+    it computed.
+    """
     n = len(graph)
     known = [{i} for i in range(n)]
     fresh = [{i} for i in range(n)]
@@ -80,7 +82,7 @@ def some(count: int) -> Iterator[Graph]:
 
 
 def main() -> None:
-    """Count graphs and failures."""
+    """Print how many graphs were tested, and on how many the termination rule failed."""
     sets = {"all of 3": every(3), "all of 4": every(4), "all of 5": every(5), "random": some(40_000)}
     for name, graphs in sets.items():
         tried = failed = 0

@@ -66,8 +66,8 @@ def tried(
 
 
 def most(source: str, mechanism: str, agents: int) -> str:
-    """Describe agent a01's most profitable deviation under the strategy ``shift``, which adds a constant
-    to its value of every unit. The other agents adapt to the deviation.
+    """Describe agent a01's most profitable deviation under the strategy ``shift``. With this strategy, the
+    agent adds a constant to its marginal utility. The other agents adapt to the deviation.
     """
     overrides = [f"topology.agents={agents}", "seed=1"]
     if mechanism == "private":

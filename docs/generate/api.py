@@ -91,8 +91,8 @@ _PAGES = {
 
 
 def _statements(module: str) -> list[ast.stmt]:
-    """Return the top-level statements in a module's source. The imported module is unsuitable, because it
-    also exposes names from earlier versions.
+    """Return the top-level statements in a module's source. The source is parsed because the imported
+    module also exposes old names, which are kept for compatibility.
     """
     return ast.parse(inspect.getsource(pkgutil.resolve_name(module))).body
 

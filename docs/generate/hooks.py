@@ -36,7 +36,9 @@ def on_config(config: MkDocsConfig) -> MkDocsConfig:
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add the reference, the Markdown files outside ``docs/``, and a page for each linked source file."""
+    """Add generated pages to the site: the reference pages, the Markdown files outside ``docs/``, and one
+    page for each source file that the documentation links to.
+    """
     for path, page in GENERATED.items():
         files.append(File.generated(config, path, content=page()))
     pages = {
@@ -60,7 +62,8 @@ def on_page_content(html: str, page: Page, config: MkDocsConfig, **_: Any) -> st
 
     def inlined(match: re.Match[str]) -> str:
         path = folder / match[2]
-        # Directory URLs are off, so an image's URL is the same relative path as in the Markdown source.
+        # MkDocs runs with use_directory_urls off, so an image's URL is the same relative path as in the
+        # Markdown source.
         drawing = path.resolve().read_text("utf-8")
         return f'<div class="drawing" role="img" aria-label="{match[1]}">{drawing}</div>'
 

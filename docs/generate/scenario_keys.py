@@ -41,7 +41,7 @@ _LEFT_OUT = {"kind", "generator", "name", "family"}  # keys that select the vari
 
 @dataclass(frozen=True)
 class Table:
-    """A table of the scenario file.
+    """A TOML table of the scenario file, with the pydantic models that define its keys.
 
     Attributes:
         header: the TOML header, such as ``[topology]`` or ``[[faults.event]]``.
@@ -63,8 +63,8 @@ def _below(model: type[Section], prefix: str) -> Iterator[Table]:
             inside = plugins.sections(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
-        # Add the model for a file of utilities. The field's type lacks it, because the file is replaced by
-        # its rows before validation.
+        # Add the model for utilities that are given as a file. The field's type does not include this model,
+        # because the file is replaced by its rows before validation.
         if model is Scenario and key == "utilities":
             inside = (*inside, TableFile)
         if not inside or inside[0].__name__ == "Uniform":

@@ -82,7 +82,7 @@ def rewritten(markdown: str, page: str) -> str:
         page: the page's path in the site.
     """
     if page.startswith("source/"):
-        return markdown  # generated listings already use site paths
+        return markdown  # The links in generated source listings already point to pages of the site.
     origin = origin_of(page)
 
     def titled(match: re.Match[str]) -> str:

@@ -31,7 +31,8 @@ HERE = Path(__file__).resolve().parent
 SIZE = {"width": 1440, "height": 860}
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"]
 FLAGS += ["--disable-background-networking", "--disable-component-update", "--hide-scrollbars"]
-# The crashes are spread out so that some hit the best-response phase on both fast and slow machines.
+# Spread the crashes over time, so that at least one happens while the agents exchange best responses, however
+# fast the machine is.
 FAULTS = ", ".join(
     f'{{kind="crash", at={at}, agents=["{agent}"], down=0.6}}'
     for at, agent in ((1.2, "a05"), (2, "a12"), (3, "a03"), (5, "a22"), (8, "a12"), (12, "a14"), (17, "a08"))
@@ -57,7 +58,7 @@ def main(wanted: list[str]) -> None:
 
 @contextlib.contextmanager
 def served(run_dir: Path) -> Iterator[str]:
-    """Serve a run's page and yield its URL."""
+    """Serve a run's web page and yield its URL."""
     command = [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", "page", str(run_dir), "--port", "0"]
     environment = {**os.environ, "PYTHONPATH": str(HERE.parents[1])}
     page = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)

@@ -39,14 +39,15 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> None:
-    """Return None to declare that the message size is unbounded. As a result, a process that hosts only
-    some of the voters runs them individually instead of vectorised.
+    """Return None to declare that the size of a message has no known bound. A process that hosts only some
+    of the voters then runs each voter separately, instead of using the vectorised implementation.
     """
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a vote for all voters in ``parts`` at once. Fall back to running each voter's protocol
-    separately unless they form one whole connected network.
+    """Run a vote for all voters in ``parts`` with the vectorised implementation. That requires the voters
+    to form a connected network with no neighbours outside ``parts``. Otherwise, run each voter's protocol
+    separately.
     """
     hears = {i: parts[i].in_neighbours for i in sorted(parts)}
     trees = yield from one_by_one({i: tree_sum(i, ()) for i in hears}, hears)
@@ -57,7 +58,9 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 class _Vote:
-    """Runs the bidding of all voters, with the same message rounds as the per-agent function ``waves``."""
+    """The vectorised bidding of all voters. It takes the same message rounds as running the function
+    ``waves`` for each voter separately.
+    """
 
     def __init__(
         self, parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
@@ -74,7 +77,7 @@ class _Vote:
             self._levels[tree.hops].append(i)
 
     def run(self) -> Block:
-        """Yield the messages of every step, and return each voter's result."""
+        """Yield the voters' messages for every message round, and return each voter's result."""
         schedule, voters, unit, depth = self._schedule, self._voters, self._terms.unit, self._schedule.depth
         facts = _facts(self._trees[0], unit * self._beta)
         count = len(self._index)
@@ -92,8 +95,8 @@ class _Vote:
                     senders += self._levels[hops]
             says = MemberMessages(self._index, partial(self._message, step, measured))
             measure: _Measure = dict if measured is None else measured.copy
-            # Pass no separate measurements in step 0, because the progress display reads that step's
-            # constants from the messages.
+            # In the first message round (step 0), pass no separate measurements. The progress display reads
+            # that round's constants from the messages instead.
             yield BlockMessages("apex", says, senders, _measure=measure if step else None)
         return self._results()
 

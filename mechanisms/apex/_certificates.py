@@ -96,7 +96,8 @@ class _Menus:
         return mean.sum(axis=1), costs.sum(axis=1), variance.sum(axis=1) * bid / self._beta
 
     def spend(self, budget: float, guess: Vector) -> tuple[Vector, Vector, Vector]:
-        """Return each voter's largest affordable constant bid, with its total utility and total charge.
+        """Return each voter's largest affordable constant bid, and the total utility and total charge that
+        result from this bid.
 
         Charges are nearly quadratic in the bid, so Newton's method on their logarithms needs about four
         steps. A step that leaves the bracket is replaced by bisection.

@@ -1,4 +1,4 @@
-"""Read rankings from a table whose cells hold words: the names of choices, or places such as "2nd"."""
+"""Read rankings from a table whose cells hold words: the names of choices, or ranks such as "2nd"."""
 
 from __future__ import annotations
 

@@ -31,8 +31,8 @@ def _width(size: ProblemSize) -> int:
 
 
 def estimate_vote(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of a vote. Each voter keeps every round's totals; in lockstep, voters share one
-    copy.
+    """Estimate the memory use of a vote. Each voter stores the sum of bids of every round. In a lockstep
+    run, all voters are in one process and share one copy of these sums.
     """
     rounds, alternatives = spec.mechanism.rounds, _width(size)
     totals = rounds * alternatives
@@ -51,8 +51,8 @@ def estimate_assignment(spec: Scenario, size: ProblemSize) -> Footprint:
     in every round.
     """
     rounds, width = spec.mechanism.rounds, _width(size)
-    # The preferences of all agents are sent in one message. In it, each normalised score of 2^16 or more
-    # takes five bytes.
+    # The preferences of all agents are sent in one message. Each score is a fixed-point integer, and takes
+    # five bytes in that message if it is 2^16 or more.
     scores = (normalised(own["scores"]) for own in size.private.values() if "alone" not in own)
     return Footprint(
         agent=9 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),

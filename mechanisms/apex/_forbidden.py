@@ -48,8 +48,8 @@ def restrict_items(
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
     permitted = np.zeros((len(places), len(places)), np.int64)
     permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
-    # Check that every agent can get a permitted item. An agent fails this check if removing it does not
-    # shrink the maximum matching of agents to permitted items, because it could then be left without an item.
+    # Check that every agent is sure to get a permitted item. If removing an agent does not shrink the maximum
+    # matching of agents to permitted items, then some maximum matching leaves that agent without an item.
     losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
@@ -78,7 +78,9 @@ def restrict_partners(
 
 
 def resolve(own: PrivateInput) -> dict[str, Any]:
-    """Convert the forbidden pairs in an agent's input back to the scenario key ``environment.forbidden``."""
+    """Convert the forbidden pairs in an agent's input back to the format of the scenario setting
+    ``environment.forbidden``.
+    """
     if "forbidden" not in own:
         return {}
     names = own["sides"][1] if "sides" in own else own["names"]

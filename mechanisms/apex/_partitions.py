@@ -12,8 +12,8 @@ INDIVISIBLE = "items cannot be divided among components"
 
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
-    """Map each item to its expected number of recipients among the agents in ``results``, and its
-    capacity.
+    """Return a dict from each item to (expected number of recipients, capacity). Only the agents in
+    ``results`` count as recipients.
     """
     first = next(iter(game.private.values()))
     names = first["names"]

@@ -1,4 +1,6 @@
-"""Convert ballots, scores, ranks or a form's lists of choices to scores by name, for ``vicinal decide``."""
+"""Convert preferences to scores for named alternatives, for ``vicinal decide``. The input may be ballots,
+scores, ranks, or lists of choices from an online form.
+"""
 
 from __future__ import annotations
 

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 
 def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
-    """Return an error message for the first agent whose reported bids are not one integer in the allowed
-    range per round. Return None if all bids are valid.
+    """Check that each agent reported one bid per round, and that each bid is an integer in the allowed
+    range. Return an error message for the first agent that fails, or None.
     """
     most = terms.cap * UNIT
     for agent, result in results.items():
@@ -68,7 +68,8 @@ def differences(
             if result[field] != expected:
                 yield 1.0, _describe(agent, field, result[field], expected)
         for field, (value, scale) in close.items():
-            if type(result[field]) is float and type(value) is float:  # much faster than comparing arrays
+            # Compare two floats directly, which is much faster than comparing them as arrays.
+            if type(result[field]) is float and type(value) is float:
                 error = relative(result[field] - value, value, scale)
             else:
                 error = relative_difference(result[field], value, scale)

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 
 def is_revised(rules: Mapping[str, Any]) -> bool:
-    """Return whether a run uses the current APEX rules (revision 2 or later) instead of those of version 0.1,
-    which have no revision number.
+    """Return whether a run uses the current APEX rules (revision 2 or later). The rules of version 0.1
+    have no revision number, and count as revision 1.
     """
     return bool(rules.get("revision", 1) >= 2)
 

@@ -141,8 +141,9 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
         if len(grids) > 1:
             questions = listed([shown(question.strip()) for question in grids])
             raise table_error(f"{file}: got the questions {questions}", _SELECT)
-        # Keep the columns of the grid question and, for a matching, the score for staying unmatched
-        # ("alone"). The remaining columns answer unrelated questions.
+        # Keep the columns of the form's grid question (headers "question [row]"). Also keep the column
+        # "alone", which holds the score for staying unmatched. The remaining columns answer unrelated
+        # questions.
         return sorted([*grids.popitem()[1], *(k for k in scored if fold(header[k]) == "alone")])
     for k in scored:
         if not header[k] or SUMMARY.fullmatch(header[k]):

@@ -1,4 +1,6 @@
-"""Adapt voting, item allocation and matching to standing networks, which stay up and decide repeatedly."""
+"""Adapt voting, item allocation and matching to standing networks, whose agents run continuously and make
+one decision after another.
+"""
 
 from __future__ import annotations
 

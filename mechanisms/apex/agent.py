@@ -91,8 +91,8 @@ def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, Ap
     else:
         tree, known, inner = ConvergecastResult.unpack(resume[0]), resume[1], resume[2]
     play, before = decision.begin(tree, known, inner), (tree.pack(), known)
-    # Drive the bidding generator by hand instead of using `yield from`. Its restart snapshots lack the
-    # spanning tree and the data exchanged before bidding, so this loop adds them.
+    # Drive the bidding generator by hand instead of using `yield from`. The generator's restart snapshots
+    # lack the spanning tree and the data exchanged before bidding, and this loop must add them.
     say = next(play)
     while True:
         if say.snapshot is not None:

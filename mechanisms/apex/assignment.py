@@ -15,8 +15,8 @@ Integers = NDArray[np.int64]
 
 # The limit on the total weight of an assignment. Larger integers are not exact in the solver's float64.
 EXACT = 1 << 53
-# The price that stops an agent from choosing an item or partner ruled out by `environment.forbidden`. It
-# exceeds the token budget of even the longest run.
+# The price given to an item or partner that `environment.forbidden` rules out. It exceeds the token budget of
+# even the longest run, so no agent can afford that choice.
 _UNAFFORDABLE = 1 << 62
 
 

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.units import Row
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The rounding error tolerated in a voter's charge, which is a small difference of large numbers.
+# The rounding error tolerated in a voter's charge. Rounding matters because the charge is computed as a small
+# difference of large numbers.
 ROUNDING = 1e-9
 _SQUARE = float(UNIT) * UNIT
 # The smallest bid tried when searching for the bid that would have served a voter best.

@@ -64,8 +64,8 @@ class Bidder:
 
 
 class Add(Bidder):
-    """A bidding rule that raises the bid in proportion to the tokens left unspent in a round (APEX paper,
-    proof of Theorem 5).
+    """A bidding rule that raises the bid in proportion to the unspent part of a round's budget. It comes
+    from the proof of Theorem 5 in the APEX paper.
     """
 
     def next(self, seen: BidContext) -> float:
@@ -79,7 +79,8 @@ class Multiply(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Raise the bid if the latest charge was below the budget per round, and lower the bid if above.
+        """Raise the bid if the latest charge was below the budget per round. Lower the bid if the charge
+        was above it.
 
         The next bid is ``bid * exp(step * (1 - charge / budget))``.
         """
@@ -94,8 +95,8 @@ class Remaining(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Raise the bid if the latest charge was below the remaining tokens per round, and lower the bid if
-        above.
+        """Raise the bid if the latest charge was below the remaining tokens divided by the remaining
+        rounds. Lower the bid if the charge was above that amount.
 
         The next bid is ``bid * exp(step * (1 - charge / target))``. The target is the remaining tokens per
         round, clipped to between 0.2 and 3 times the budget per round.
@@ -128,7 +129,8 @@ class Root(Bidder):
     fading = (math.inf, 1.0)
 
     def next(self, seen: BidContext) -> float:
-        """Scale the bid so that charges approach the remaining tokens per round.
+        """Scale the bid so that the charge per round approaches the remaining tokens divided by the
+        remaining rounds.
 
         The next bid is ``bid * (target / charge) ** (step / 2)``. The target is the remaining tokens per
         round, clipped to between 0.5 and 2 times the budget per round.
@@ -238,7 +240,9 @@ class BiddingRules:
 
     @property
     def patient(self) -> int:
-        """The number of warm-up rounds, each of which waits for the result of the previous round."""
+        """The number of warm-up rounds. In these rounds, an agent waits for the previous round's result
+        before it bids.
+        """
         return min(PATIENT, self.rounds // ONE_IN) if self.lag > 1 else 0
 
     def lag_of(self, round_: int) -> int:
@@ -314,7 +318,8 @@ class TokenBudget:
                     charge=scale * charge,
                     utility=self.utilities[counting],
                     charges=count,
-                    # Shrink the step when charges arrive several rounds late, so that bids do not overshoot.
+                    # Reduce the bidding rule's step size when charges arrive several rounds late, so that
+                    # bids do not overshoot.
                     step=step / lag,
                     budget=scale * terms.budget,
                     left=scale * max(0.0, budget - self._known) / (terms.rounds - count),

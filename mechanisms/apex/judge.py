@@ -51,7 +51,7 @@ _EQUAL_CHANCES = 1e-6
 # deviating. `lag` is the number of rounds until an agent learns its charge. Regret bounds in online learning
 # have the same form.
 _GAIN_FACTOR = 2.5
-# By default, the check of a run never accepts a gain from deviating above _WEAKEST_LIMIT. Runs shorter than
+# The default limit on an agent's gain from deviating never exceeds _WEAKEST_LIMIT. Runs shorter than
 # _FEWEST_ROUNDS get no default limit, because their bids have had little time to converge.
 _WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 

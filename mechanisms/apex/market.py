@@ -108,8 +108,8 @@ class AssignmentMarket:
                 for others, names in ((columns, sides[1]), (rows, sides[0]))
             ]
             self._width = max(map(len, sides)) if symmetric else n
-        # Results from version 0.1 identify a partner by its index in the assignment matrix, so they need no
-        # conversion.
+        # Convert matrix indices to the indices that results report. Version 0.1 reported a partner's matrix
+        # index directly, so its runs need no conversion.
         self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
         self.allowed = self._find_allowed(forbidden) if forbidden else None
         self._twins = self.identical() if symmetric else []

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 # The largest number of agents whose preferences fit in one message of 1 MiB.
 MOST_PLACES = 400
-# The default limit on bids never exceeds this multiple of the budget per round. That keeps sums of bids exact
-# in float64, even in the largest assignment problem.
+# By default, no bid may exceed this multiple of the budget per round. This keeps sums of bids exact in
+# float64, even in the largest assignment problem.
 _HIGHEST_BID = 4000
 
 
@@ -80,7 +80,9 @@ class ApexMechanism(Mechanism):
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Return the custom bidding rule that must be importable, if there is one."""
+        """Return the import path of the scenario's custom bidding rule, keyed by its setting. Return an
+        empty mapping for a built-in rule.
+        """
         return {"mechanism.rule": spec.mechanism.rule} if ":" in spec.mechanism.rule else {}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
@@ -193,7 +195,7 @@ class Voting(ApexMechanism):
     estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_vote")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Check the graph, and that the sum of all bids fits in 63 bits."""
+        """Check that the graph is valid, and that the sum of all agents' bids fits in 63 bits."""
         super().check_graph(spec, graph, directed)
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
@@ -241,7 +243,9 @@ class ItemAllocation(ApexMechanism):
     estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_assignment")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Check the graph, and that all preferences fit in one message."""
+        """Check that the graph is valid, and that it has few enough agents for all their preferences to
+        fit in one message.
+        """
         super().check_graph(spec, graph, directed)
         if len(graph) > MOST_PLACES:
             expected = f"at most {MOST_PLACES}, because all preferences must fit in one message"

@@ -17,7 +17,8 @@ _EQUAL = 1e-12
 
 
 class AssignmentMenu:
-    """The items or partners that an agent could have bought in each round, with the other bids fixed.
+    """The items or partners that an agent could have obtained in each round by bidding differently, while
+    the other agents keep their bids.
 
     Args:
         prices: (rounds, choices) the price of each choice in each round, in tokens.
@@ -57,8 +58,8 @@ class AssignmentMenu:
         return high
 
     def worth(self, row: Vector, factor: float, true: Vector, budget: float) -> float:
-        """Return the agent's true utility per round if it spends its budget as though its utilities were
-        ``row``.
+        """Return the agent's true utility per round when it uses the possibly false utilities ``row`` to
+        decide how to spend its budget.
 
         Args:
             factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.

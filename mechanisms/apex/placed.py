@@ -295,5 +295,7 @@ class RegularisedReplay(AssignmentReplay):
 def placed(
     rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]], bids: Mapping[str, Sequence[int]]
 ) -> AssignmentReplay:
-    """Replay a finished run, using the regulariser if the rules have one."""
+    """Replay a finished allocation or matching from its bids. Use the regulariser if the rules specify
+    one.
+    """
     return (RegularisedReplay if regulariser_of(rules) else AssignmentReplay)(rules, own, bids)

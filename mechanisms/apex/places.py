@@ -113,7 +113,9 @@ class AssignmentDecision:
         self._sides = sides_of(part.private)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
-        """Exchange all preferences. Return them with their hash and any alarm about tampering."""
+        """Exchange the preferences of all agents. Return the preferences, their hash, and an alarm if
+        tampering was detected.
+        """
         width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
         schedule, player = Schedule(1, 1, tree.depth, last=False), PreferenceReporter(self._wish, width)
         said = public(self.part.contract, self.part.utility)
@@ -146,8 +148,9 @@ class AssignmentDecision:
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
         spent = math.fsum(purse.charges[t] for t in self._kept)
-        # The agent's gain from deviating may be evaluated on only a sample of the rounds. Let the deviation
-        # spend the budget of those rounds, or the agent's actual spending in them if that is higher.
+        # The agent's gain from deviating may be evaluated on only a sample of the rounds. In that evaluation,
+        # the agent may spend the budget of the sampled rounds, or what it actually spent in them if that is
+        # more.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(

@@ -66,7 +66,8 @@ def of_votes(
 def of_places(
     record: Record, game: Game, part: Component | None
 ) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
-    """Return a bound on each agent's gain from deviating, over the rounds of an allocation or matching.
+    """Return how the bound on each agent's gain from deviating changes from round to round in an
+    allocation or matching.
 
     The prices come from a replay, so the result is None unless all agents' bids were recorded.
     """

@@ -87,7 +87,9 @@ def _draw(
     agent: str,
     regulariser: tuple[str, float],
 ) -> int:
-    """Draw a round and an assignment from its lottery, and return the agent's item or partner."""
+    """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
+    partner in that assignment.
+    """
     whole = number * len(bids)
     column = decompose(share(market, tuple(bids[int(whole)]), *regulariser).chances, whole - int(whole))
     side, k = market.seats[agent]
@@ -95,7 +97,8 @@ def _draw(
 
 
 class RegularisedMenu(SmoothVotingMenu):
-    """The lotteries that an agent could have bought in the given rounds, with the other bids fixed.
+    """The lotteries that an agent could have obtained in the given rounds by bidding differently, while
+    the other agents keep their bids.
 
     Args:
         bids: for each round, the bids of all agents by ascending id.

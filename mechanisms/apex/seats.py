@@ -179,7 +179,9 @@ class RegularisedBidder(AssignmentBidder):
         return found
 
     def drawn(self, number: float) -> int:
-        """Sample a round and an assignment from its lottery, and return the agent's outcome."""
+        """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
+        partner in that assignment.
+        """
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
     def menu(self) -> Any:

@@ -72,7 +72,9 @@ def _whole(rng: random.Random, count: int) -> list[float]:
 def decided(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield an error if the agent count is wrong, the agents' outcomes differ, or a check fails."""
+    """Check the results of a simulated run. Yield an error message if the agents miscounted the group, if
+    their outcomes differ, or if another check fails.
+    """
     first = next(iter(results.values()))
     if first.agents != len(parts):
         yield f"N = {first.agents}, expected {len(parts)}"

@@ -96,7 +96,8 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
     for _ in range(_STEPS):
         rows, columns = x.sum(axis=2) - 1.0, x.sum(axis=1) - 1.0
         off = max(float(np.abs(rows).max()), float(np.abs(columns).max()))
-        if off <= goal or 0.1 * ACCURATE >= off >= 0.5 * last:  # converged, or limited by rounding
+        # Stop on convergence, or when rounding errors prevent further progress.
+        if off <= goal or 0.1 * ACCURATE >= off >= 0.5 * last:
             break
         last = off
         bend = slope.sum(axis=2)

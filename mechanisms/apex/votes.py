@@ -42,7 +42,8 @@ class VotingReplay:
         self._rules, self.certified = rescale(rules), self.terms.rounds
         self._rows = np.array([normalised(own[i]["scores"]) for i in self.agents], np.int64)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
-        totals = self._bids.T @ self._rows  # exact: integers below 2^63
+        # This product is exact, because all values are integers below 2^63.
+        totals = self._bids.T @ self._rows
         self._totals = totals
         exponents = totals / float(UNIT) ** 2 / self.beta
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
@@ -97,7 +98,9 @@ class VotingReplay:
         return found
 
     def menu(self, agent: str) -> VotingMenu:
-        """Return the lotteries that an agent could have bought, with the other bids fixed."""
+        """Return the lotteries that an agent could have obtained by bidding differently, while the other
+        agents keep their bids.
+        """
         k = self._index[agent]
         return VotingMenu(
             self._totals.astype(float),

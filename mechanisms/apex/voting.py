@@ -80,7 +80,9 @@ class Voter:
         return tuple(map(sum, zip(*parts, strict=True)))
 
     def whole(self, part: Row) -> Row:
-        """Return the sum at the root of the tree unchanged, because it is already the total of all voters."""
+        """Return the root's partial sum as the round's total. It already covers all voters, so it needs no
+        further processing.
+        """
         return part
 
     def settle(self, total: Row) -> Mapping[str, float]:

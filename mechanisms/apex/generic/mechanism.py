@@ -135,7 +135,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
-        # One extra exchange after the last round compares the agents' hashes of all outcomes.
+        # Run one extra exchange after the last round, so that the agents can compare their hashes of all
+        # outcomes.
         for t in range(self.rounds + 1):
             units = account.bid() if t < self.rounds else 0
             revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
@@ -192,8 +193,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         return attainable, bound
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """Return the largest bound on any agent's gain from deviating, and the limits on spending and
-        gains that ``checks`` applies.
+        """Return the values that ``checks`` needs: the largest bound on any agent's gain from deviating,
+        the limit on that gain, and the token budget.
         """
         rules = run.game.rules
         limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))

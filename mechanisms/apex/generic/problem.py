@@ -63,7 +63,8 @@ class ApexProblem(Generic[T]):
 
 @dataclass(frozen=True, eq=False)
 class ApexObjective(Generic[T]):
-    """The function that one round maximises: ``ApexProblem.principal`` plus all bid-weighted utilities.
+    """The objective that the optimiser maximises in one round. It is ``ApexProblem.principal`` plus the
+    sum of the agents' utilities, each weighted by the agent's bid.
 
     Attributes:
         inputs: each agent's reported input, by ascending id.

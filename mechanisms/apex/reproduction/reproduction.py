@@ -35,8 +35,8 @@ Rows = list[dict[str, Any]]
 
 
 class Apex:
-    """Reproduces the examples and Theorem 5 of Braverman's APEX paper, and a centralised
-    prototype's results.
+    """Reproduce the examples and Theorem 5 of Braverman's APEX paper. Also reproduce the measurements of a
+    centralised prototype of APEX.
     """
 
     def play(self, wish: ReproduceOptions) -> None:

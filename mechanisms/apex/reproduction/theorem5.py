@@ -22,8 +22,9 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.bool_]
 
-# The thresholds to try when guessing from a run which items each agent gets in equilibrium. A probability
-# below the threshold counts as 0, since it may stem from early rounds before the bids converged.
+# A run's probabilities are used to guess which items each agent gets in equilibrium. These are the thresholds
+# to try for that guess. A probability below the threshold counts as 0, since it may stem from early rounds
+# before the bids converged.
 RARE = (0.002, 0.005, 0.01, 0.02, 0.04, 0.08)
 STEPS = 60
 
@@ -80,9 +81,8 @@ def _newton(
     utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: Places
 ) -> Equilibrium | None:
     n, (row, column) = len(bids), np.nonzero(taken)
-    # Mark the agents whose budget constraint binds: they must spend their whole income of 1. This holds for
-    # all agents except those that get only their favourite items, which may spend less than 1 even with a
-    # higher bid.
+    # Mark the agents that must spend their whole income of 1. The only exceptions are agents that get nothing
+    # but their favourite items, because they may spend less than 1 even with a higher bid.
     paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
     places = len(row)
     at = np.arange(places)
@@ -137,7 +137,8 @@ def _tied(taken: Places, missing: Matrix, prices: Vector) -> list[tuple[int, int
         Pairs (i, j): agent i would take item j at any lower price. A pair (n, j) means that item j is free.
     """
     n = len(taken)
-    piece = list(range(2 * n + 1))  # union-find over the agents, a node for price 0, and the items
+    # A union-find structure. Its nodes are the agents, one node that stands for price 0, and the items.
+    piece = list(range(2 * n + 1))
 
     def root(k: int) -> int:
         while piece[k] != k:
