@@ -179,7 +179,7 @@ def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
 
 
 def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
-    """Build the scenario that one mechanism (``entry``) runs in a comparison. In it, the agents share one
+    """Build the scenario for one mechanism (``entry``) of a comparison in which the agents share one
     resource of limited capacity.
 
     If the mechanism cannot solve that problem, return a message with the reason instead.
@@ -194,8 +194,8 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
 
 
 def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
-    """Find the mechanisms that would make a comparison unfair by ignoring the agents' minimum or maximum
-    allocations.
+    """Find the mechanisms that ignore the agents' minimum or maximum allocations. Comparing them with
+    mechanisms that obey these bounds would be unfair.
 
     A mechanism is excluded only if another one obeys those bounds. Return the reason for each exclusion, by
     mechanism label.
@@ -226,7 +226,7 @@ def _swap_mechanisms(
     for label, entry in entries.items():
         kinds = _kinds_of(entry) or (kind,)
         if entry == arguments.get("mechanism", base.spec.mechanism.name):
-            problems[label] = base  # keep the scenario's settings for its own mechanism
+            problems[label] = base  # The scenario already uses this mechanism, so keep its settings.
         elif kind not in kinds:
             problems[label] = (
                 f'solves another kind of problem (environment.kind = "{kinds[0]}", not "{kind}")'
@@ -268,7 +268,8 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
     if (amounts := result.numbers.get("allocation")) and valued is not loaded:
         welfare = valued.environment.welfare(valued.game(), amounts)
     if amounts and welfare is not None:
-        # Omit the Gini index if the environment cannot compute the agents' utilities for an allocation.
+        # The Gini index needs each agent's utility for the allocation. Omit the index if this type of problem
+        # cannot compute those utilities.
         with contextlib.suppress(NotImplementedError):
             row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
     return row | {

@@ -37,18 +37,19 @@ ADVICE = "use a smaller problem or more memory (see docs/limits.md)"
 # The runner's memory use in bytes per agent, per edge and per number in the inputs. It covers each agent's
 # configuration, report and result, and the copies of the inputs.
 _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
-# Memory use in bytes on a simulated or real network: for the driver that runs one agent, and for the state
-# that it keeps about one neighbour. The encoded messages on each edge need additional memory.
+# Memory use in bytes when agents run on a simulated or real network. _DRIVER is for the object that runs one
+# agent, and _NEIGHBOUR for the state that it keeps about each neighbour. Neither includes the encoded
+# messages on each edge.
 _DRIVER, _NEIGHBOUR = 12_000, 7000
 # The memory use of one MQTT connection in bytes, summed over the agent's process and the broker.
 _CONNECTION = 100_000
-# The unshared memory of a forked agent process, in bytes. Most of its pages are shared with the other agent
-# processes.
+# The memory, in bytes, that a forked agent process uses for itself alone. Most of its pages are shared with
+# the other agent processes, and are not counted here.
 _FORKED = 6 * MIB
 # Memory use in bytes: _SERVICES for the broker plus the fork server, and _RECORDER for the recorder.
 _SERVICES, _RECORDER = 70 * MIB, 80 * MIB
-# Recording takes _RECORDED_VALUE bytes of memory for each value that is measured per round. The total is at
-# most _RECORD_BUFFERS, the size of the buffers for writing the measurements.
+# Recording needs _RECORDED_VALUE bytes of memory for each value that is measured per round. The total is
+# capped at _RECORD_BUFFERS, which is the size of the recorder's write buffers.
 _RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
 # Bytes of memory per row when all of a run's recorded measurements are loaded at once.
 _RECORD_ROW = 48
@@ -81,7 +82,8 @@ class Execution:
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """The bytes that a run needs, in addition to the interpreter and libraries of the runner.
+    """An estimate of a run's memory use and message sizes, in bytes. It excludes the memory of the
+    runner's Python interpreter and libraries.
 
     Attributes:
         expected: the peak memory of all local processes together.
@@ -113,8 +115,8 @@ def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Exe
 def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
     """Estimate a mechanism's memory use and message sizes. By default, use the scenario's mechanism."""
     mechanism = mechanism or plugins.family(spec.mechanism.name)
-    # A user's subclass of a built-in mechanism may replace the protocol, so do not rely on an estimate that
-    # it inherits.
+    # A user's subclass of a built-in mechanism may replace the protocol. The memory estimate that it inherits
+    # may then be wrong, so do not use it.
     inherited = mechanism._bundled and _sizes.is_bundled(mechanism.estimate_footprint)
     if inherited and not _sizes.is_bundled(type(mechanism)):
         return Footprint()
@@ -155,7 +157,9 @@ def estimate(
     elif mode == "processes":
         hosts = max(1, min(execution.hosts or size.agents, size.agents))
         connections = hosts if spec.broker.connections == "host" else size.agents
-        if connections < size.agents:  # the agents of a host may run as a group, without their own drivers
+        # Agents that share a connection may be stepped together as a group. Leave out the memory that each
+        # would need to run on its own.
+        if connections < size.agents:
             everybody = size.agents * footprint.agent
         overhead = hosts * _FORKED + connections * _CONNECTION
         largest = max(largest, footprint.process + everybody // hosts)
@@ -203,7 +207,8 @@ def screen(
         )
         if asked.mode in ("lockstep", "virtual"):
             raise _sizes.TooLarge(text)
-        # A recorder in a separate process drops oversized measurements, so the run can continue.
+        # Only warn in the other modes. There the recorder is a separate process that drops oversized
+        # measurements, so the run can continue.
         if warn is not None:
             warn(f"the record will be incomplete: {text}")
     doubt, loading = None, _sizes.loading_memory(size)

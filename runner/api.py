@@ -193,7 +193,8 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     except Exception as error:
         if not is_out_of_memory(error):
             raise
-        release_frames(error)  # the caller needs memory to clean up
+        # Free the memory that the traceback holds, because the caller needs some memory to clean up.
+        release_frames(error)
         where = f" ({str(error).strip(': ')})" if isinstance(error, RunFailed) else ""
         raise RunFailed(f"{loaded.path}: out of memory{where}; {_limits.ADVICE}") from error
 
@@ -348,8 +349,8 @@ def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.
     """Merge the chunk files that hold a finished run's measurements. Return the measurements that are
     needed to evaluate the run.
     """
-    # If the user wrote the mechanism's evaluation code (``judge``), load every stored round, because that
-    # code may depend on all of them.
+    # If the mechanism's evaluation method (``judge``) is user code, load the measurements of every stored
+    # round, because that code may need any of them.
     whole = not loaded.family.judge.__module__.startswith("vicinal.")
     try:
         parquet.merge(run_dir, thin=loaded._thins_record)
@@ -408,5 +409,5 @@ def open_run(path: str | os.PathLike[str]) -> Result:
         if (run_dir / "failed.json").is_file():
             why = f"failed: {directory.read_object(run_dir / 'failed.json').get('error')}"
         raise UserError(f"{run_dir}: no result, because the run {why}")
-    # The directory may have been moved since the result was written.
+    # Replace the path stored in the result, because the run directory may have been moved since the run.
     return replace(open_runs([run_dir])[0].result, run_dir=str(run_dir))

@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
-# A received number above this magnitude is suspicious, because honest agents report divergence before they
-# get this far (``vicinal.mechanisms.game.play.DIVERGED``). If the protocol fails, the error names such a
-# number as a possible cause.
+# The magnitude above which a received number is suspicious. Honest agents report divergence before their
+# numbers grow this large (``vicinal.mechanisms.game.play.DIVERGED``). If the protocol fails, the error
+# message mentions such a number as a possible cause.
 HUGE = 1e100
 # A received message of more than this many bytes may be too large to forward. If the protocol fails, the
 # error names such a message as a possible cause.
@@ -58,9 +58,9 @@ class LinkTopics:
         return self._to[j]
 
     def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
-        """Encode the agent's messages for one round as (topic, payload) pairs. Normally one broadcast serves
-        all out-neighbours. They get separate payloads if any of them has a direct message, or if a neighbour
-        has been excluded from the computation.
+        """Encode the agent's messages for one round as (topic, payload) pairs. Normally all out-neighbours
+        share one broadcast. Each neighbour gets its own payload instead if the agent sends a direct
+        message to an out-neighbour, or has excluded a neighbour from the computation.
         """
         encode, prefix, kind, to = codec.encode, self._prefix, say.kind, say.to
         if self._exclusive or (to and not self._listeners.isdisjoint(to)):
@@ -286,8 +286,8 @@ class ProtocolInstance:
             self._previous = Say(body, to=to, kind=kind)
             self.kept = [self._links.outgoing(self._previous, self.epoch, self.round - 1)]
         self.hear(None)
-        # If recovery starts from the protocol's beginning, record its first measurement again. If it starts
-        # from a snapshot, that measurement was already saved.
+        # Without a snapshot, crash recovery reruns the protocol from its beginning, so its first measurement
+        # must be recorded again. With a snapshot, that measurement was saved before the crash.
         if left.snapshot is None:
             self._remake()
 

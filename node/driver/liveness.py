@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 # An agent sends a heartbeat after this many seconds without publishing.
 HEARTBEAT = 0.5
-# A neighbour is suspected of failure after PATIENCE missed heartbeats. If long gaps between messages are
-# usual, this threshold grows by a factor of up to MOST.
+# A neighbour is suspected of failure after PATIENCE missed heartbeats. If neighbours are often silent for
+# long periods, the agent waits longer, up to MOST times as long.
 PATIENCE, MOST = 4, 8.0
 # Seconds allowed for a neighbour's first message. Starting 1,000 agents can take a minute on a busy machine.
 STARTS = 60.0
@@ -64,7 +64,8 @@ class Liveness:
         self._heard: dict[AgentId, float] = {}
         self._since: dict[AgentId, float] = {}  # suspected neighbour -> time of first suspicion
         self._looked = self._myself = now
-        # The longest silence of a neighbour, among the silences that have ended since the last check.
+        # The longest gap between two messages from one neighbour. Only gaps that ended after the last check
+        # for silent neighbours are considered.
         self._longest = 0.0
         self._mates: frozenset[AgentId] = frozenset()
         self._silences = DurationEstimate()
@@ -98,8 +99,9 @@ class Liveness:
         """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
         least = self._pace * PATIENCE * HEARTBEAT
         if self._longest:
-            # Update the estimate of how long neighbours are usually silent. If this check itself ran late,
-            # count that as a silence too, since it is an early sign of a busy machine.
+            # Update the estimate of how long neighbours are usually silent. If this method was called late,
+            # the machine is busy and messages will probably be late too, so let that delay raise the
+            # estimate.
             self._silences.take(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
             self._longest = 0.0
         limit = min(max(least, self._silences.longest), MOST * least)

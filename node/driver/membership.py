@@ -98,8 +98,9 @@ class Membership:
         agent.leave_when_acknowledged()
 
     def _may_be_old(self, src: AgentId, said: Status) -> bool:
-        """Return whether a suspected neighbour's status may be an old message that the broker retained.
-        Ignoring it is safe, because a live neighbour repeats its status in the next heartbeat.
+        """Return whether a status from a neighbour that is suspected of failure may be an old message that
+        the broker retained. Such a status can safely be ignored, because a live neighbour repeats its
+        status in its next heartbeat.
         """
         return not said.beat and said.state in (JOIN, UP) and src in self._agent.neighbours.suspects()
 
@@ -133,13 +134,15 @@ class Membership:
         if epoch > agent.epoch and not agent.forgot:
             agent.enter_epoch(epoch)
         else:
-            # Start a new attempt at the computation (epoch) instead of joining the neighbour's attempt. An
-            # agent that lost its state may already have sent messages in that attempt.
+            # Start a new attempt at the computation (epoch) instead of joining the neighbour's attempt. If
+            # this agent has lost its state, it cannot know which messages it already sent in the neighbour's
+            # attempt.
             agent.open_epoch()
 
     def look(self, now: float) -> bool:
-        """Check for silent neighbours. If the run may continue without them, exclude those that are overdue;
-        otherwise ask the broker for their last retained status.
+        """Check for neighbours that have stopped sending. If the run may continue without failed agents,
+        exclude the neighbours that have been silent too long. Otherwise ask the broker for their last
+        retained status.
 
         Returns:
             Whether heartbeats are needed even while the agent sends other messages. Excluded neighbours

@@ -81,7 +81,8 @@ class Neighbours:
         self.liveness = Liveness(self.everybody, now, pace, part.grace)
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._since = math.inf  # the time of this agent's first announcement
-        self._left: set[AgentId] = set()  # These neighbours have left permanently.
+        # These neighbours have left permanently.
+        self._left: set[AgentId] = set()
         # A neighbour may exclude this agent from the computation while this agent still includes it. This
         # field maps each such neighbour to the time at which this agent first noticed the exclusion.
         self._shunned: dict[AgentId, float] = {}
@@ -95,7 +96,9 @@ class Neighbours:
 
     @property
     def part(self) -> AgentConfig:
-        """The agent's configuration, with excluded neighbours moved to ``absent``."""
+        """The agent's current configuration. Neighbours that are excluded from the computation are removed
+        from its neighbour lists and listed in the field ``absent``.
+        """
         if not self.absent:
             return self._part
         return replace(
@@ -110,7 +113,7 @@ class Neighbours:
         """Whether all active neighbours have announced themselves."""
         return self.greeted.issuperset(self.peers)
 
-    # Updates from incoming statuses
+    # The following methods update this state when a neighbour's status message arrives.
 
     def reborn(self, src: AgentId, incarnation: int) -> None:
         """Record a neighbour's restart. It may have lost its result, so it no longer counts as finished."""
@@ -130,11 +133,15 @@ class Neighbours:
         self._left.discard(src)
 
     def may_return(self, said: Status) -> bool:
-        """Return whether an excluded neighbour's status shows that the link works in both directions."""
+        """Return whether an excluded neighbour may be readmitted. Its status message must show that it
+        receives this agent's messages, or that it has not excluded this agent.
+        """
         return self._me not in said.without or self._me in said.hears
 
     def note(self, src: AgentId, said: Status, now: float) -> None:
-        """Record whether an active neighbour has excluded this agent."""
+        """Record whether a neighbour that this agent still includes in the computation has itself excluded
+        this agent.
+        """
         if self._me in said.without:
             self._shunned.setdefault(src, now)
         else:
@@ -182,8 +189,8 @@ class Neighbours:
         self._settle()
 
     def renew(self, now: float) -> dict[AgentId, str]:
-        """Prepare to restart the computation. Exclude neighbours that have left or will soon be declared
-        failed, since excluding them later would force another restart.
+        """Prepare to restart the computation. Exclude the neighbours that have left or are about to be
+        declared failed, because excluding them later would force another restart.
 
         Returns neighbour -> reason for the newly excluded neighbours.
         """
@@ -201,7 +208,7 @@ class Neighbours:
     # Suspected neighbours
 
     def suspects(self) -> dict[AgentId, str]:
-        """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
+        """Map each active neighbour that seems to have failed to its status, ``suspect`` or ``down``."""
         found, absent = self.liveness.suspects(), self.absent
         return {j: how for j, how in found.items() if j not in absent} if absent else found
 
@@ -211,7 +218,7 @@ class Neighbours:
         """
         return tuple(self.suspects()) if self._part.on_down == "wait" else ()
 
-    # Data for outgoing statuses
+    # The following members provide the data for this agent's own status messages.
 
     @property
     def calling(self) -> bool:
@@ -223,7 +230,8 @@ class Neighbours:
 
     @property
     def incomplete(self) -> bool:
-        """Whether an excluded or unfinished neighbour may still return.
+        """Whether the computation may still restart because of a neighbour: one that has not finished, or
+        one that was excluded but may return.
 
         Always False with ``on_down = "wait"``, where no agent finishes without its neighbours.
         """
@@ -245,8 +253,8 @@ class Neighbours:
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:
-        """Return the neighbours that this agent is still waiting for. These are all participating neighbours
-        except those listed in ``there``.
+        """Return the neighbours that take part in the computation but are not listed in ``there``. The
+        agent is still waiting for these.
         """
         seen = set(there)
         return tuple(j for j in self.peers if j not in seen)

@@ -22,17 +22,18 @@ QUESTION = 0.05
 # factor is below 2, because doubling would stall a run for seconds after a few consecutive losses, which
 # occur in every lossy run.
 GROWTH, CEILING = 1.5, 10.0
-# The number of rounds for which the retransmission timer stays on after a message was lost. At 1% loss, the
-# next loss usually occurs sooner.
+# The retransmission timer stays on for this many rounds after a message was lost. At a loss rate of 1%,
+# another message is usually lost within that time, so the timer keeps running.
 REMEMBERED = 16
-# After a message loss, each retransmission is sent this many times. The copies cost little because they are
-# written together. At 30% loss, one retransmission request in twenty then goes unanswered, instead of one in
-# two.
+# After a message loss, each retransmission is sent in this many copies. The copies cost little because they
+# are written to the connection together. At a loss rate of 30%, the copies reduce the fraction of unanswered
+# retransmission requests from one in two to one in twenty.
 AT_ONCE = 3
 # The random variation of the retransmission timeout, as a fraction of it. It keeps agents that wait for each
 # other from retransmitting simultaneously.
 JITTER = 0.2
-# Above this number of agents per process, heartbeat and timer intervals grow proportionally.
+# If a process runs more agents than this, its heartbeat and timer intervals grow in proportion to the number
+# of agents.
 CROWD = 500
 
 
@@ -82,7 +83,9 @@ class Pacer:
         self.restart(now)
 
     def restart(self, now: float) -> None:
-        """Reset the timeout after sending. The timer runs only if messages were lost recently."""
+        """Reset the retransmission timeout after sending a message. Start the timer only if messages were
+        lost recently.
+        """
         self.pause = self.answer
         self.deadline = now + self.pause if self._eager_rounds else math.inf
 

@@ -57,8 +57,8 @@ class Presence:
         self._agent, self._publish, self._digest, self._nonce = agent, publish, digest, nonce
         self.topic = topics.status(agent.run, agent.id)
         self.echoed = False
-        # Used to detect a duplicate process. It identifies the last process that used this agent's id with a
-        # higher incarnation (restart) number than ours.
+        # The token (nonce) of the last other process that used this agent's id with a higher incarnation
+        # (restart) number. Seeing the same token again reveals a duplicate process.
         self._above = ""
         self._told_at, self._called_at = -TELL_EVERY, agent.clock()
         self.spoken(self._called_at)
@@ -69,7 +69,8 @@ class Presence:
         self._publish(self.topic, self._status(self._standing()).pack(), retain=True)
 
     def tell_again(self) -> None:
-        """Publish the status on a neighbour's request, at most once per ``TELL_EVERY`` seconds.
+        """Publish this agent's status in reply to a neighbour's request, at most once per ``TELL_EVERY``
+        seconds.
 
         The limit prevents a flood of replies. An ignored neighbour gets the previous reply or asks again.
         """
@@ -114,9 +115,10 @@ class Presence:
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
-            # A status message has this agent's id but a higher incarnation (restart) number. It may be forged
-            # or date from before a clock reset, so first raise our number above it. If the same sender
-            # overtakes us again, it is a live duplicate, and this process exits.
+            # A status message has this agent's id but a higher incarnation (restart) number. The message may
+            # be forged or older than a clock reset, so at first this process only raises its own number above
+            # that one. If the same sender then reports a higher number again, that sender is a running
+            # duplicate of this agent, and this process exits.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
@@ -133,11 +135,13 @@ class Presence:
                     f"agent {agent.id}: another process already runs this agent in run {agent.run} "
                     f"(incarnation {heard.incarnation}); this process exits"
                 )
-            # The other process started later and will exit. Overwrite its retained status.
+            # The other process that runs this agent started later and will exit. Publish this process's
+            # status, to replace the other's retained status on the broker.
             agent.reject("impostor")
             agent.hello()
         elif heard.state == DOWN and self.echoed:
-            # The previous connection's last will arrived after the reconnection. Overwrite it.
+            # The broker published the last will of the previous connection after this agent had reconnected.
+            # Publish the current status to replace it.
             agent.hello()
         return False
 

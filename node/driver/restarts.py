@@ -18,15 +18,16 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 # Each restart of the computation gets a higher number (epoch), which agents adopt from their neighbours. An
-# agent refuses to jump ahead by more than FAR, or one message could use up all epochs
-# (``codec.COUNT_LIMIT``). Using them up instead takes 2^42 messages, or 70,000 years at the allowed rate.
+# agent refuses an epoch that is more than FAR ahead of its own. Without this limit, a single message could
+# use up all epochs (``codec.COUNT_LIMIT``). With it, that takes 2^42 messages, or 70,000 years at the allowed
+# rate of restarts.
 #
 # An agent that restarts at epoch 0 can still catch up: even at ten restarts per second, an honest network
-# needs over a day to get this far.
+# needs over a day to reach epoch FAR.
 FAR = 1 << 20
-# The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST
-# exceeds the number of restarts that a series of crashes would cause. A refused restart is requested again by
-# the neighbour's next heartbeat.
+# A token bucket limits how often neighbours can restart this agent's computation: BURST times at once, then
+# once per EVERY seconds. A series of crashes would cause fewer than BURST restarts. If a restart is refused,
+# the neighbour's next heartbeat requests it again.
 BURST, EVERY = 32, HEARTBEAT
 
 
@@ -49,7 +50,9 @@ class Restarts:
         self._left, self._since = float(BURST), now
 
     def allows(self, src: AgentId, now: float) -> bool:
-        """Return whether this neighbour may cause a restart now, and count the restart if so."""
+        """Return whether the rate limit lets the neighbour ``src`` restart this agent's computation now.
+        If it does, count the restart.
+        """
         self._left = min(BURST, self._left + (now - self._since) / self._every)
         self._since = now
         if self._left < 1.0:

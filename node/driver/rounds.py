@@ -45,8 +45,8 @@ class RoundSynchroniser(Synchroniser):
         self._said_at = -math.inf
         # This field maps each neighbour to the time of this agent's last retransmission to it.
         self._repeated: dict[AgentId, float] = {}
-        # This field maps each neighbour to the time at which it was asked to retransmit, or to NaN if it was
-        # asked more than once. Both this field and `_overdue` are reset in every round.
+        # This field maps each neighbour to the time at which this agent asked it to retransmit. The time is
+        # NaN if the agent asked more than once. Both this field and `_overdue` are reset in every round.
         self._asked: dict[AgentId, float] = {}
         # Neighbours whose message for this round was sent but has not arrived.
         self._overdue: set[AgentId] = set()
@@ -171,7 +171,8 @@ class RoundSynchroniser(Synchroniser):
         if not self._overdue.isdisjoint(missing):
             self._pacer.lost(now)
         if not self._pacer.eager:
-            return self._pacer.restart(now)  # the message was late, not lost
+            # There is no evidence of loss, so assume that the missing messages are only late.
+            return self._pacer.restart(now)
         self._pacer.back_off(now)
         for j in missing:
             self._repeat(j, now, asks=True)

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
 VERSION = 3
 _LOG_VERSION = 2
-_HEAD = struct.Struct("<II")  # Each file entry begins with its length and its CRC-32.
+# Each file entry begins with its length and its CRC-32.
+_HEAD = struct.Struct("<II")
 # A log entry may have at most this many bytes. It holds one round's messages, each of which has at most
 # codec.SIZE_LIMIT bytes.
 ENTRY_LIMIT = 1 << 28
@@ -154,7 +155,8 @@ class DiskStore:
 
     def reset(self, saved: StoredState) -> None:
         """Replace the stored state atomically: a crash leaves either the old state or the new one."""
-        # The log's header identifies its snapshot, so an old log beside a new snapshot is ignored.
+        # The header of the message log names the snapshot that the log continues. If a crash leaves the old
+        # log beside the new snapshot, the old log is therefore ignored.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
         self._write("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs))
         self._open_log(saved, fresh=True)
@@ -281,7 +283,8 @@ def _entries(data: bytes) -> tuple[list[tuple[Any, ...]], int]:
     return entries, start
 
 
-# macOS has no fdatasync. Its fsync does not flush the disk's cache, but suffices for process crashes.
+# macOS has no fdatasync, so use fsync there. On macOS, fsync does not flush the disk's own cache, but the
+# data still survives a process crash.
 _datasync = getattr(os, "fdatasync", os.fsync)
 
 

@@ -32,16 +32,17 @@ LIMIT = 1 << 20
 # The maximum number of rows (each holds one round's measurements) per published batch. With 64 values per
 # row, a batch then takes a quarter of the message size limit.
 ROWS = 512
-# The batch size (ROWS) and the buffer size (LIMIT) assume this many measured values per round. With k times
-# as many values, a batch holds ROWS / k rounds, so that it still fits in a message. The buffer grows k-fold,
-# so that it still holds as many rounds.
+# The batch size (ROWS) and the buffer size (LIMIT) assume that an agent measures this many values per round.
+# If it measures k times as many, a batch holds only ROWS / k rounds, so that the batch still fits in a
+# message. The buffer then grows by the factor k, so that it holds the same number of rounds.
 _COLUMNS = 64
 # The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
 # writes and acknowledges once per second.
 AGAIN = (5.0, 40.0)
 
-# An agent records one series of measurements per attempt at the computation. A series is identified by the
-# attempt's number (epoch) and by the agent's restart number (incarnation) at its first measurement.
+# The identifier of a series of measurements. An agent records one series per attempt at the computation. The
+# identifier holds the number of the attempt (epoch) and the agent's restart number (incarnation) at the time
+# of the first measurement.
 Stream = tuple[int, int]
 
 
@@ -84,7 +85,7 @@ class Telemetry:
         self._kept: list[_Batch] = []  # a list, because even an empty deque takes 600 bytes
         self._bytes = 0
         # The factor by which batches shrink and the buffer grows when rounds have many measured values. It is
-        # the most values seen in one round, in multiples of _COLUMNS.
+        # the largest number of values measured in one round so far, divided by _COLUMNS and rounded up.
         self._width = 1
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
@@ -100,16 +101,17 @@ class Telemetry:
         self._measured: int | None = None  # the round of the last measurement, even if it was not recorded
 
     def add(self, round_: int, record: Mapping[str, float]) -> None:
-        """Buffer one round's measurements if the round is due for recording. Skip all of them if any is not
-        finite.
+        """Buffer one round's measurements if that round is to be recorded. If any value is NaN or
+        infinite, skip the whole round.
         """
         if not all(map(math.isfinite, record.values())):
             self.skipped += 1
             return
         self.latest.update(record)
         columns = tuple(record)
-        # Only every n-th round is recorded, but a protocol that measures every second round could miss all of
-        # those. So record this measurement if any round since the previous one was due.
+        # Only every n-th round is to be recorded, but a protocol need not take a measurement in exactly those
+        # rounds. Therefore record this measurement if any round since the previous measurement was to be
+        # recorded.
         since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
         # Always record a round that measures different quantities than the previous one. Constants are
         # measured only once, and would otherwise be lost.

@@ -131,10 +131,10 @@ class TickSynchroniser(Synchroniser):
             elif message.round <= known.round:
                 return agent.reject("duplicate" if message.round == known.round else "overtaken")
         if not self._readable(message):
-            # Repeated invalid messages stall an agent that needs every neighbour's message. Only protocols
-            # that use ``in_rounds`` are known to need them all, so count rejections only for those. Do not
-            # count them after a restart: an agent with partly saved state rejects valid messages until the
-            # computation starts over.
+            # An agent that needs every neighbour's message stalls if a neighbour keeps sending invalid ones,
+            # so count the rejections. Count them only for protocols that use ``in_rounds``, since only those
+            # are known to need every message. Do not count them after this agent has restarted: if its state
+            # was only partly saved, it rejects valid messages until the computation starts over.
             if agent.playing and not agent.incarnation and "rounds(" in agent.conversation.kind:
                 agent.conversation.rejections.count_blocking(src, agent.clock())
             return agent.reject("body")

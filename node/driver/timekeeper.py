@@ -72,8 +72,8 @@ class Synchroniser(abc.ABC):
         return
 
     def asked(self, newest: Message) -> None:
-        """Handle a neighbour's request to retransmit this agent's message. ``newest`` is the neighbour's own
-        latest message, whose round is the one requested.
+        """Handle a neighbour's request to retransmit this agent's message. ``newest`` is the neighbour's
+        own latest message. The neighbour wants this agent's message of the same round.
         """
         return
 

@@ -31,8 +31,9 @@ STALLED = 3
 # Seconds to wait for the broker when testing its size limit. This is also the pause before an inconclusive
 # test is repeated.
 TIMEOUT = 10.0
-# A stall triggers a test of the broker's size limit only if a message had more than this many bytes. Without
-# this threshold, every process of a large, slow run would open an extra connection for the test.
+# If the agents stall, test the broker's size limit only if they published a message of more than this many
+# bytes. Without this threshold, every process of a large, slow run would open an extra connection for the
+# test.
 SMALL = 512
 
 
@@ -51,7 +52,8 @@ class SizeMonitor:
         self._probe = BrokerProbe(address, "gmqtt", f"{start['run']}/", TIMEOUT)
         self._warn = warn
         self._delivered = 0  # size of the largest test message that the broker delivered
-        self._unrecorded: set[str] = set()  # telemetry topics that have caused a warning
+        # Telemetry topics for which a warning about the broker's size limit has already been given.
+        self._unrecorded: set[str] = set()
 
     async def watch(self, connections: Sequence[tuple[Connection, Sequence[HostedDriver]]]) -> None:
         """Check the connections until cancelled. Raise ``AgentError`` if a size limit blocks the run."""
@@ -78,7 +80,8 @@ class SizeMonitor:
         try:
             limit = await probe.find_size_limit(size)
         except BrokerError:
-            await asyncio.sleep(TIMEOUT)  # the broker is down, which says nothing about its limit
+            # The broker is down, so the test says nothing about its size limit. Wait before trying again.
+            await asyncio.sleep(TIMEOUT)
             return
         if limit is None:
             self._delivered = size

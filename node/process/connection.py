@@ -150,7 +150,7 @@ class Connection:
                 if self._recent_losses == _UNSTABLE_LOSSES:
                     on_unstable(self._describe_losses(reason))
                 await transport.close()
-                # Keep backing off if the connection was short-lived.
+                # If the connection was lost soon after it opened, keep increasing the delay between attempts.
                 pause = RETRY[0] if time.monotonic() - since > RETRY[1] else min(2.0 * pause, RETRY[1])
                 await asyncio.sleep(pause)
             attempt += 1
@@ -170,7 +170,8 @@ class Connection:
         task.add_done_callback(self._asking.discard)
 
     async def _ask(self, topics: Sequence[str]) -> None:
-        with contextlib.suppress(BrokerError):  # ``keep`` detects a lost connection and reconnects
+        # Ignore the error, because the method ``keep`` detects a lost connection and reconnects.
+        with contextlib.suppress(BrokerError):
             await self.subscribe(topics, ASK_TIMEOUT)
 
     async def close(self) -> None:
@@ -190,7 +191,8 @@ class Connection:
         return text
 
     def _make(self, attempt: int, lost: asyncio.Future[str]) -> Transport:
-        # Some brokers refuse a client id for a moment after its connection broke.
+        # Use a new client id for each attempt. After a connection breaks, some brokers briefly refuse its
+        # client id.
         name = f"{self._client_id}-{attempt}" if attempt else self._client_id
 
         def on_lost(reason: str) -> None:

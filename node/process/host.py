@@ -43,9 +43,9 @@ BEAT = 0.05
 # The timer loop slows down on a busy machine. If it wakes up d seconds late, it adds min(LATE * d, LATEST)
 # seconds to its next sleep.
 LATE, LATEST = 20.0, 0.2
-# The timer loop wakes up more often while messages are being lost. Its shortest sleep is max(RESOLUTION,
-# CROWDED_RESOLUTION * number of agents) seconds. That is well below the retransmission timeouts in
-# ``vicinal.node.driver.pacing``.
+# The timer loop wakes up more often while messages are being lost. With n agents in the process, it sleeps
+# for at least max(RESOLUTION, CROWDED_RESOLUTION * n) seconds. This minimum is well below the retransmission
+# timeouts in ``vicinal.node.driver.pacing``.
 RESOLUTION, CROWDED_RESOLUTION = 0.001, 2.5e-5
 # The maximum number of concurrent connection attempts per process.
 AT_ONCE = 16
@@ -107,8 +107,8 @@ class Host:
         extend_path(start.get("import_path", ()))
         self._gate = Gate(AT_ONCE)
         self._connections: list[tuple[Connection, Dispatcher, list[HostedDriver]]] = []
-        # Prevents sending a result to the runner twice. Maps each agent to the last attempt at the
-        # computation (epoch) for which its result was sent.
+        # This field maps each agent to the last attempt at the computation (epoch) whose result was sent to
+        # the runner. It prevents sending a result twice.
         self._reported: dict[str, int] = {}
         self._leaving = asyncio.Event()
         self._stirred = asyncio.Event()  # set if a message arrived since the last timer pass
@@ -149,7 +149,8 @@ class Host:
                 self._fail(failed)
 
         connection = Connection(self._start["client"], address, access["client_id"], deliver)
-        # nats-server's work per SUBSCRIBE grows with the client's subscriptions, so send it a single packet.
+        # Send all subscriptions to the embedded broker in a single SUBSCRIBE packet. For each such packet,
+        # nats-server does work that grows with the number of the client's subscriptions.
         connection._batched = not self._start.get("embedded")
         players: list[HostedDriver]
         if (together := self._start.get("party")) is not None:
@@ -246,13 +247,15 @@ class Host:
         self._tell({"type": "warning", "kind": kind, "text": text})
 
     def _warn_unstable(self, agent: str, text: str) -> None:
-        if not self._start.get("lossy"):  # injected faults break connections on purpose
+        # Do not warn if the run injects faults, because those break connections on purpose.
+        if not self._start.get("lossy"):
             self._warn("connection", f"agent {agent}: {text}")
 
     async def _until_listened(self) -> None:
         """Wait for the recorder to start, so that the telemetry before an early failure is recorded."""
         if not all(own.settled for player in self._players for own in player.telemetry.values()):
-            with contextlib.suppress(TimeoutError):  # report the failure even without a recorder
+            # If the recorder does not start in time, stop waiting, so that the failure is still reported.
+            with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(RECORD_PATIENCE):
                     await self._listened.wait()
 
@@ -373,8 +376,8 @@ class Host:
                 if not self.recorded or now - (ending or now) > RECORD_PATIENCE:
                     return
                 if ending is None:
-                    # Mark the end of each agent's telemetry in the next pass, then wait for the recorder to
-                    # acknowledge it.
+                    # The loop's next iteration marks the end of each agent's telemetry. After that, the loop
+                    # waits for the recorder to acknowledge the telemetry.
                     ending, next_telemetry = now, now
                 elif all(own.settled for player in self._players for own in player.telemetry.values()):
                     return

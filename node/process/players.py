@@ -145,14 +145,14 @@ class HostGroup:
         processes. The configuration ``own`` lists the neighbouring processes.
         """
         observe = partial(self._observe, own.epoch)
-        # The stopping rule needs an upper bound on the hops between any two processes. Use the number of
-        # processes minus one, which holds even after some have failed.
+        # The stopping rule needs an upper bound on the number of hops between any two processes. Use the
+        # number of processes minus one. This bound remains valid if some processes fail.
         stopping = counters(self._hosts - 1)
         return party(own, self._members, self._homes, self._make, observe, stopping)
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """Translate cut links between agents into cut links between their host processes. A cut between two
-        agents of this process isolates the whole process.
+        """Given the links between agents that are cut (blocked), return the links to cut between their
+        processes. A cut between two agents of this process disconnects it from all other processes.
         """
         own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
         cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 VERSION = 2
 PROGRESS, RESULT, FAILED = "progress", "result", "failed"
 _STATES = (JOINING, PLAYING, LINGERING, GONE)
-# The required fields of ``vicinal.node.process.account.counts``, with their types.
+# The required fields of an agent's message counters (``vicinal.node.process.account.counts``), with their
+# types.
 _COUNTS: Mapping[str, type | tuple[type, ...]] = {
     "incarnation": int,
     "sent": int,

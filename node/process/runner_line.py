@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Coroutine
 
-# Progress reports are dropped while more than this many bytes are waiting for the runner.
+# An agent process drops its progress reports while more than this many bytes are still waiting to be sent to
+# the runner.
 TELL_LIMIT = 1 << 20
 # The longest control message, in bytes. A start message for 10,000 agents fits.
 LINE_LIMIT = 64 * 1024 * 1024
@@ -119,8 +120,8 @@ def run(serving: Coroutine[Any, Any, int]) -> int:
     """Run an agent process's main coroutine, with less frequent garbage collection and on uvloop if it is
     enabled.
     """
-    # Imported objects are permanent and rounds create no reference cycles. Collecting less often saves a
-    # tenth of the CPU time per round.
+    # Run the garbage collector less often, which saves a tenth of the CPU time per round. Little garbage
+    # builds up, because imported objects live until the process exits and rounds create no reference cycles.
     gc.freeze()
     gc.set_threshold(20_000, 20, 100)
     with asyncio.Runner(loop_factory=loop_factory()) as runner:

@@ -40,8 +40,9 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Published progress and results can be lost, so they are repeated every REPEAT seconds. A process with many
-# agents stretches this to at most SELDOM seconds, well before the run would be judged stalled.
+# Published progress and results can be lost, so they are published again every REPEAT seconds. A process with
+# many agents uses a longer interval, of at most SELDOM seconds. That is still well below the time after which
+# a run counts as stalled.
 REPEAT, SELDOM = 3.0, 15.0
 ALIVE_EVERY = 2.0
 _ENDING = (signal.SIGTERM, signal.SIGINT)
@@ -50,7 +51,7 @@ _KEYS = {"run", "client", "protocol", "broker", "shared", "agents"}
 
 
 class BadPart(ValueError):
-    """A file given on the command line is invalid. The text names the file."""
+    """A file given on the command line is invalid. The error message names the file."""
 
 
 def main(arguments: Sequence[str]) -> int:

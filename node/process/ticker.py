@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.driver.agent import Agent
 
-# The longest time, in seconds, for which ticks may keep the event loop from reading messages.
+# Asynchronous agents are stepped for at most this many seconds at a time. The event loop then gets a turn to
+# read messages.
 SLICE = 0.005
 
 

@@ -11,7 +11,8 @@ from pathlib import Path
 @functools.cache
 def _list_library_folders() -> tuple[Path, ...]:
     package = Path(__file__).parents[2]
-    # Resolve each subpackage separately, because in a source checkout they are symbolic links.
+    # Resolve the path of each of vicinal's subpackages separately, because the subpackages are symbolic links
+    # in a source checkout.
     return tuple(path.resolve() for path in (Path(os.__file__).parent, package, *package.iterdir()))
 
 

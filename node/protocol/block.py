@@ -42,9 +42,9 @@ class BlockMessages:
     private: Collection[AgentId] = ()
     shared: bool = False
     # An optional function that returns the agents' measurements (``Say.record``) as arrays, in the order of
-    # ``says``. Arrays are faster to record than each agent's separate values. The function must stay valid
-    # after its round, and must return the same names in consecutive rounds. Pass the built-in ``dict`` to
-    # indicate that no agent has measurements.
+    # ``says``. Recording arrays is faster than recording each agent's values separately. The function must
+    # still work when it is called after its round has ended. It must name the same quantities in consecutive
+    # rounds. If no agent has measurements, pass the built-in ``dict``.
     _measure: _Measure | None = None
 
 

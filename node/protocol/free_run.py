@@ -35,8 +35,8 @@ class SetupDecision(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class StopDecision:
-    """The decision that all agents stop. ``round`` is the stopping rule's final round, where round 0 is the
-    first round of the set-up.
+    """The decision that all agents stop. ``round`` is the round in which the stopping rule ended. Rounds
+    are counted from 0, starting with the set-up phase that precedes the main computation.
     """
 
     round: int
@@ -88,7 +88,9 @@ def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None)
 
 
 def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | None = None) -> Protocol:
-    """Run the set-up and then the stopping rule, as one endless sequence of rounds."""
+    """Run the set-up protocol that precedes the main computation, and then the stopping rule. Together
+    they form one endless sequence of rounds.
+    """
     if resume is None:
         round_, found, state = 0, None, None
         preparing = plan.set_up()
@@ -122,7 +124,9 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
 
 
 def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = None) -> Protocol:
-    """Send empty messages until the set-up has finished, then run the main protocol."""
+    """Send empty messages until the preparatory (set-up) protocol has finished, then run the main
+    protocol.
+    """
     if resume is None:
         verdict = None
         while not isinstance(verdict, SetupDecision):
@@ -147,8 +151,8 @@ def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = 
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
-        # Drop invalid messages. Those that arrived before this agent finished its set-up have not been
-        # validated yet.
+        # Drop invalid messages. This check is needed because messages that arrived during this agent's set-up
+        # phase could not be validated on arrival.
         bodies = {
             j: body
             for j, body in heard.said.items()

@@ -11,8 +11,8 @@ from vicinal.node.protocol._user_code import locate
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-# The protocol that agents run unless their process's configuration names another. It is called with an
-# AgentConfig and a snapshot or None.
+# The default protocol. A process's configuration may name another one. The protocol is called with two
+# arguments: an AgentConfig, and a snapshot to resume from (or None).
 PROTOCOL = "vicinal.interface.registry:protocol_of"
 
 
@@ -46,7 +46,7 @@ def resolve(name: str) -> Any:
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:
-        # The missing module is either the named module or one of its imports.
+        # The module that was not found may be the requested one, or a module that it imports.
         raise ValueError(
             f"{name!r}: {error}{locate(error)}; expected a module in the scenario's folder or on the path"
         ) from None

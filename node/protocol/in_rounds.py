@@ -28,8 +28,9 @@ def newest(old: Any, new: Any) -> Any:
 
 
 def throughout(old: Any, new: Any) -> bool:
-    """Return whether both convergence flags are set. An asynchronous agent may take several steps during one
-    round of the ``counters`` stopping rule, and must have converged in all of them.
+    """Return whether both convergence flags, ``old`` and ``new``, are set. An asynchronous agent may take
+    several steps during one round of the ``counters`` stopping rule. It counts as converged in that round
+    only if it had converged at every step.
     """
     return bool(old) and bool(new)
 
@@ -96,8 +97,8 @@ def in_rounds(
                 unheard = [j for j in unheard if j not in heard.gone]
             if heard.report is not None:
                 report = heard.report if report is None else fold(report, heard.report)
-            # Validate the stored messages again. A neighbour that was a round ahead sent this round's content
-            # early, when this agent could not check it yet.
+            # Validate the stored messages again. If a neighbour was one round ahead, its message for this
+            # round arrived before this agent had the validator for it.
             readable = _accepts(round_, say.accepts)
             bodies = {j: body for j, body in heard.said.items() if body[0] >= round_ and readable(body, j)}
             if not all(j in bodies for j in peers):

@@ -77,14 +77,14 @@ class AgentConfig:
 
     @property
     def voice(self) -> str:
-        """The run identifier in message headers. It is the run id, followed by ``seal``, the unique id of
-        this launch, if that is set.
+        """The run identifier in message headers. It consists of the run id and, if set, the field
+        ``seal``, which distinguishes this launch from others with the same run id.
         """
         return f"{self.run}~{self.seal}" if self.seal else self.run
 
     def context(self, exchange: str) -> str:
-        """Return a name for a message exchange that is unique across runs and across restarts of the
-        computation.
+        """Return a unique name for the message exchange ``exchange``. The name differs between runs, and
+        between restarts of the computation.
         """
         return f"{self.run}/{self.epoch}/{exchange}"
 

@@ -43,8 +43,8 @@ class HostGroupResult:
 def seat(
     host: AgentId, members: Mapping[AgentId, AgentConfig], homes: Mapping[AgentId, AgentId]
 ) -> AgentConfig:
-    """Return the configuration with which a host process acts as a single network node. Its neighbours are
-    the other processes that run neighbours of its agents.
+    """Return the configuration that lets a process, with all its agents, act as a single network node.
+    That node's neighbours are the other processes in which those agents have neighbours.
 
     Args:
         host: the host's name.
@@ -242,7 +242,9 @@ def _accepts(
 
 
 def _readable(group: _Group, src: AgentId, word: Any) -> bool:
-    passed = None  # receivers often share one validator, which then runs only once
+    # The last validator that accepted the message. Receivers often share a validator, so this avoids running
+    # it again.
+    passed = None
     for reader in group.readers[src]:
         accepts = group.says[reader].accepts
         if accepts is not None and accepts != passed and not accepts(word, src):

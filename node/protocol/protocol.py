@@ -87,7 +87,8 @@ class Heard:
         return self.verdict
 
 
-Protocol = Generator[Say, Heard, Any]  # the return value is the agent's result
+# The generator returns the agent's result.
+Protocol = Generator[Say, Heard, Any]
 # A function that creates a protocol. It takes a snapshot to resume from, or None for a fresh start.
 Factory = Callable[[Any], Protocol]
 

@@ -39,8 +39,8 @@ class Routes:
     _exponents: Vector = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        # Compute the result of `exponents()` once, because choosing a mechanism's parameters reads it many
-        # times.
+        # Precompute the result of `exponents()`, which is needed many times while a mechanism's parameters
+        # are chosen.
         hops = [max(1, self.distance[r] - 1) for r in self.agents if r != self.me]
         exponents = np.array(hops, dtype=np.float64)
         exponents.flags.writeable = False
@@ -66,8 +66,9 @@ class Routes:
         )
 
     def exponents(self) -> Vector:
-        """Return the exponents by which the allocation mechanisms account for the distance to each other
-        agent. Each is max(1, hops - 1), in the order of ``agents``.
+        """Return the exponent max(1, hops - 1) for each other agent, where hops is the distance to that
+        agent. The exponents are in the order of ``agents``. The allocation mechanisms use them to account
+        for distance.
 
         They are the exponents e(i, r) of the mechanism's parameter xi.
 

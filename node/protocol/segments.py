@@ -77,7 +77,7 @@ class Segments:
         return self._folded(np.maximum, values, start)
 
     def any(self, flags: Flags) -> Flags:
-        """Return, for each list, whether any of its flags is set."""
+        """Return, for each list of the ragged boolean array ``flags``, whether any of its items is true."""
         return np.bincount(self.owner[flags], minlength=self.count) > 0
 
     def _folded(self, operation: np.ufunc, values: Vector, start: Vector | float) -> Vector:

@@ -18,8 +18,8 @@ class PartlyLinear(Quadratic):
     """
 
     def __post_init__(self) -> None:
-        # The base class rejects a quadratic coefficient (theta) of zero, so run its parameter checks on a
-        # copy in which those zeros are replaced.
+        # The base class rejects a quadratic coefficient (theta) of zero. To reuse its other parameter checks,
+        # construct it with each zero replaced by -1.
         Quadratic(np.where(self.theta == 0.0, -1.0, self.theta), self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:

@@ -56,7 +56,8 @@ class BoundedUtility:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The curvature bounds of the wrapped utility function, ignoring the limits on the allocation.
+        """The curvature bounds of the wrapped utility function. The agent's minimum and maximum allocation
+        do not affect them.
 
         They do not reflect that demand stops responding to the price at a floor or ceiling.
         """

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     from vicinal.node.utilities.inversion import Gradient
 
 # The finite-difference step for measuring a utility's curvature at an allocation x, relative to max(1, |x|).
-# It is small enough to be local, yet large enough to keep the error to about 4e-9 * (1 + |gradient|).
+# The step is small enough to measure the curvature near x, and large enough to keep the measurement error to
+# about 4e-9 * (1 + |gradient|).
 NEAR = 2.0**-13
 
 
@@ -67,9 +68,9 @@ class GradientChecker:
             return g
         values, vectors = np.linalg.eigh(-differences(self.gradient, x, g, NEAR))
         lowest, highest = float(self._curvature[0].min()), float(self._curvature[1].max())
-        # An eigenvalue of the estimated Hessian outside the declared bounds does not prove a violation,
-        # because the Hessian mixes finite differences over different segments. Confirm it by measuring the
-        # curvature along its eigenvector.
+        # The Hessian is estimated from finite differences in several directions, so an eigenvalue outside the
+        # declared curvature bounds does not prove that they are violated. To confirm a violation, measure the
+        # curvature directly along that eigenvalue's eigenvector.
         for value, direction in ((values[0], vectors[:, 0]), (values[-1], vectors[:, -1])):
             if not lowest <= value <= highest:
                 self._last = x, g

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# A user's gradient is checked against the change in utility between two allocations that are this far apart.
-# The distance is small so that a wrong gradient stands out.
+# To check a user's gradient, compare it with the change in utility between two allocations that are this far
+# apart. Over such a short distance, a correct gradient predicts the change closely.
 _PROBE = 2.0**-6
 
 
@@ -55,8 +55,8 @@ class UserUtility(Protocol):
 
 
 # An absolute tolerance is too coarse for computing demand at small prices. The solver therefore uses a
-# relative one if prices and marginal utilities lie between these two magnitudes. Below the smaller one, their
-# squares would underflow.
+# relative tolerance if the magnitude of the prices and marginal utilities is between _NO_PRICE and
+# _SMALL_PRICE. Below _NO_PRICE, squaring such numbers would underflow.
 _NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
 
 
@@ -141,8 +141,8 @@ class Custom:
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
-            # Tighten the solver's tolerance if both prices and marginal utilities are small. The default
-            # tolerance is absolute at small prices, and would be too coarse.
+            # If both prices and marginal utilities are small, scale the solver's tolerance by their
+            # magnitude. The default tolerance does not shrink with small prices, so it would be too coarse.
             size = float((np.abs(price) + np.abs(self.gradient(start)) + lowest * np.abs(start)).max())
             if _NO_PRICE < size < _SMALL_PRICE:
                 aim, noise = accuracy * size, float(accuracy.max())

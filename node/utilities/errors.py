@@ -1,4 +1,6 @@
-"""Errors raised while a utility is evaluated. The driver adds the agent and the round to the message."""
+"""Errors raised while a utility function is evaluated. The code that runs the agent adds the agent's id
+and the round to the error message.
+"""
 
 from __future__ import annotations
 

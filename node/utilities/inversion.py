@@ -29,11 +29,12 @@ if TYPE_CHECKING:
 
 TOLERANCE = 1e-12
 EPS = float(np.finfo(np.float64).eps)
-# The rounding error to tolerate in a utility's gradient, relative to its largest term. It covers a few
-# floating-point operations in the gradient and the solver's residual, at half a unit in the last place each.
+# The rounding error to tolerate in a utility's gradient, relative to the gradient's largest term. Computing
+# the gradient and the solver's residual takes a few floating-point operations. Each can add an error of half
+# a unit in the last place.
 ROUNDING = 16 * EPS
-# The maximum number of solver iterations. At least every third iteration is a bisection, and 60 bisections
-# suffice if the curvature bounds differ by a factor of 10^6.
+# The maximum number of solver iterations. The solver bisects in at least one of every three iterations. It
+# needs at most 60 bisections if the upper curvature bound is 10^6 times the lower one.
 LIMIT = 200
 # The finite-difference step at an allocation x, relative to max(1, |x|). It is the square root of the machine
 # epsilon, which balances rounding and truncation errors. With it, the solver succeeded on all 3,600 random

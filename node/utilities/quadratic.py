@@ -60,7 +60,7 @@ class Quadratic:
         return -2.0 * self.theta, -2.0 * self.theta
 
     def value(self, x: Vector) -> float:
-        """Return the utility of the allocation x, summed exactly over goods."""
+        """Return the utility of the allocation x. The sum over goods is rounded only once."""
         return math.fsum(((self.theta * x + self.sigma) * x).tolist())
 
     def gradient(self, x: Vector) -> Vector:
@@ -134,7 +134,7 @@ class QuadraticForm:
         return np.full(self.goods, self._eigenvalues[0]), np.full(self.goods, self._eigenvalues[-1])
 
     def value(self, x: Vector) -> float:
-        """Return the utility of the allocation x, with its terms summed exactly."""
+        """Return the utility of the allocation x. The sum of its terms is rounded only once."""
         return math.fsum(
             [*(0.5 * self.hessian * np.outer(x, x)).ravel().tolist(), *(self.sigma * x).tolist()]
         )

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._network_file import NetworkFile
 
 _log = logging.getLogger("vicinal.agent")
-# The number of unread decisions that are kept in memory.
+# The maximum number of decisions that the agent keeps in memory until the program reads them.
 _BACKLOG = 1000
 
 

@@ -23,12 +23,12 @@ _SILENCE = 5.0
 
 
 class _FixedGate(Gate):
-    """A limiter of connection attempts whose timeout stays short. During a long attempt, TCP would be slow
-    to notice that the network has recovered.
+    """A limit on concurrent connection attempts that keeps the connection timeout short. After a network
+    outage, a new attempt connects sooner than a long-pending one, because TCP retries slowly.
     """
 
     def took(self, seconds: float) -> None:
-        """Leave the timeout unchanged."""
+        """Ignore the duration of the last connection attempt, so that the timeout stays fixed."""
 
 
 class BrokerLink(Connection):

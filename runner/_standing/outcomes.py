@@ -8,13 +8,14 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 PRICE, PAYMENT = "price", "payment"
-# If the entries of a list in a result have no names, at most this many of them are shown.
+# The maximum number of entries to show from a list in a decision's result, if the entries have no names.
 _MOST_UNNAMED = 8
 
 
 def extract_outcome(decision: Decision) -> dict[str, float]:
-    """Return a decision's allocation, price and payment as named numbers, or an empty dict if the decision
-    is not confirmed. This is for networks that define no fallback shares of a resource.
+    """Return a decision's allocation, price and payment as a dict from name to number. The dict is empty
+    if the decision is not confirmed. This function serves networks that define no fallback shares (the
+    amounts of a resource that members may use when a decision fails).
 
     If the result names only the leading entries of its allocation, the others are left out.
     """

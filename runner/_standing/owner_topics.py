@@ -65,7 +65,8 @@ class OwnerTopics:
         elif topic == self._topics.acknowledgement:
             self._acknowledge(payload)
         elif payload == OFFLINE and self._online:
-            # The broker can publish the last will of a broken connection after the agent has reconnected.
+            # The broker published the last will ("offline") of an earlier connection after the agent had
+            # reconnected. Announce again that the agent is online.
             self._connection.publish(self._topics.availability, ONLINE, retain=True)
 
     async def process_inputs(self) -> None:
@@ -151,7 +152,8 @@ class OwnerTopics:
         self._limit_timer = asyncio.get_running_loop().call_later(delay, self._follow, schedule)
 
     def _publish_limit(self, limit: tuple[float, ...]) -> None:
-        # Some chargers write each new limit to flash memory, so an unchanged limit is not sent again.
+        # Publish the limit only if it has changed, because some chargers write every limit that they receive
+        # to flash memory.
         if messages.encode(value := messages.unwrap(limit)) != self._retained.get(self._topics.limit):
             self._retain(self._topics.limit, value)
 

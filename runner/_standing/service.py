@@ -1,4 +1,6 @@
-"""Connect a member of a standing network to the event loop, its brokers, its files and its owner."""
+"""Run one member of a standing (continuously running) network on the event loop. The service connects the
+member to its brokers, its files and its owner.
+"""
 
 from __future__ import annotations
 
@@ -183,8 +185,8 @@ class AgentService:
         self.member.reconnected()
 
     def _call(self, action: Callable[..., object], *arguments: object) -> None:
-        """Run an event handler that acts on the member's state machine, then adjust the timer to the
-        member's next deadline.
+        """Run an event handler that changes the member's state. Then reschedule the timer, since the
+        member's next deadline may have changed.
 
         An exception stops the service and is raised to the owner. The event loop would only log it.
         """
@@ -242,9 +244,9 @@ class AgentService:
         self._report_fallback()
 
     def _report_fallback(self) -> None:
-        """Publish the largest fallback share (the amount allowed when a decision fails) that this member
-        may still be using. ``vicinal network`` checks this report before it raises the share or removes
-        the member.
+        """Publish the largest fallback share that this member may still be using. A fallback share is the
+        amount that a member may use when a decision fails. ``vicinal network`` checks this report before
+        it raises the share or removes the member.
         """
         assigned = self._network.config.fallback_of(self._settings.member)
         share = list(map(max, self.member.reserved, assigned))
@@ -266,7 +268,7 @@ class AgentService:
         self._owner.publish_problems(self.problems)
 
     async def _watch_file(self, loaded: tuple[int, ...]) -> None:
-        """Reload the network file once it has changed and is no longer being written."""
+        """Poll the network file. When it has changed, wait until it stops changing and then reload it."""
         previous = loaded
         while True:
             await asyncio.sleep(_POLL)

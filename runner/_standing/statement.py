@@ -171,7 +171,9 @@ def open_ledgers(paths: Sequence[Path]) -> Iterator[list[Ledger]]:
 def _expand(path: Path) -> list[Path]:
     if os.path.isfile(path):
         return [path]
-    return find_ledgers(path) or [path / LEDGER]  # opening the missing file reports the cause
+    # If the folder has no ledger, return the path where one is expected. Opening that path then reports the
+    # error.
+    return find_ledgers(path) or [path / LEDGER]
 
 
 def _number(entry: tuple[str, Decision]) -> int:

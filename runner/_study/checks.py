@@ -99,7 +99,8 @@ def _check_progress(study: Study, history: History) -> StudyCheck:
 
 def _check_demands(study: Study, history: History) -> StudyCheck:
     config, faults = study.network.config, []
-    # Ignore shortfalls up to the energy that one rounding unit of shares delivers in one interval.
+    # Shares of the resource are rounded to multiples of `config.step`. Ignore a shortfall of up to the energy
+    # that a share of this size delivers in one interval.
     least = config.step * config.interval / 3600
     if short := [
         f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > least

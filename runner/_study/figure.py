@@ -61,7 +61,9 @@ def draw_study(study: Study, history: History, path: Path) -> None:
 
 
 def _select_outcomes(history: History) -> list[str]:
-    """Return the outcomes to draw: the largest allocations, then the price and the payment."""
+    """Return the names of the outcome quantities to plot. The allocation components of largest magnitude
+    come first, followed by the price and the payment.
+    """
     money = [name for name in (PRICE, PAYMENT) if name in history.outcomes]
     sizes = {name: np.nansum(np.abs(x)) for name, x in history.outcomes.items() if name not in money}
     largest = sorted(sizes, key=lambda name: (name.startswith(PRICE), -sizes[name]))[:_MOST_PANELS]
@@ -149,7 +151,9 @@ class _StudyPlot:
             self._legend.values(), ["-"] * len(self._legend), loc="outside right center", frameon=False
         )
         for text, name in zip(legend.get_texts(), self._legend, strict=True):
-            text.set_text(name)  # matplotlib would drop a label that begins with an underscore
+            # Set the labels only now, because matplotlib omits a legend entry whose label begins with an
+            # underscore.
+            text.set_text(name)
 
     def _draw_line(self, axes: Any, values: NDArray[np.float64], **style: Any) -> Any:
         edges, (steps,) = self._merge_steps(values)

@@ -73,8 +73,8 @@ class History:
                 self._add_part(k, witness, voters)
 
     def _add_part(self, k: int, witness: Decision, voters: list[Decision]) -> None:
-        """Record one confirmed decision of interval ``k``. ``witness`` is a ledger entry that confirms the
-        decision, and ``voters`` holds all members' entries for it.
+        """Record one confirmed decision of time interval ``k``. ``voters`` holds every member's ledger
+        entry for that decision, and ``witness`` is one of those entries with the status "confirmed".
         """
         if len(voters) != witness.members:
             self.missing.append(f"decision {witness.id} is in {len(voters)} of {witness.members} ledgers")

@@ -56,7 +56,7 @@ class Study:
 
     @property
     def members(self) -> list[str]:
-        """The members, in the order of the arrays."""
+        """The names of the members, in the order in which the study's arrays index them."""
         return list(self.network.graph)
 
     def locate(self, number: int) -> datetime:
@@ -166,8 +166,9 @@ class _Agents:
 
 
 class _Meter:
-    """A meter that integrates each device's usage limit over the simulated period. It accounts for the
-    guard time at the start of each interval, by which increases of a limit are delayed.
+    """A meter that integrates each device's usage limit over the simulated period. An increase of a limit
+    takes effect only after a delay (the guard time) at the start of an interval, and the meter accounts
+    for that delay.
     """
 
     def __init__(self, world: VirtualStandingNetwork, numbers: range) -> None:

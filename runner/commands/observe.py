@@ -213,8 +213,8 @@ async def _hear(
             await _until(ended, must_go_on, beside, watch, patience)
         except asyncio.CancelledError:
             if words := watch.dead():
-                # An agent disconnected without a result, which may be why the run was cancelled. Raise an
-                # error that names that agent.
+                # The run was cancelled, possibly because an agent disconnected without a result. Raise an
+                # error that names the agent.
                 raise RunFailed(words) from None
             raise
         if watch.failure is not None:

@@ -21,7 +21,7 @@ FIRST = """examples:
   vicinal new mine.toml              # start a scenario of your own
   vicinal COMMAND --help
 """
-# Examples for the commands whose modules define none.
+# Usage examples for ``--help``. These are for the commands that do not define examples in their own module.
 EXAMPLES: Mapping[str, str] = {
     "show": """examples:
   vicinal show directed-8

@@ -38,7 +38,8 @@ EXAMPLES = """examples:
   vicinal run garage.toml --inputs day.csv --virtual        # study a standing network
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
-# To start faster, a run with at most this many agents forks their processes before validation has finished.
+# If a run has at most this many agents, their processes are forked before the scenario is fully validated, so
+# that the run starts sooner.
 _AHEAD = 64
 
 

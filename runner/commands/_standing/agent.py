@@ -90,7 +90,9 @@ async def _run(arguments: argparse.Namespace) -> None:
 
 
 def _print_line(line: str) -> None:
-    """Print a line at once. A full disk must not stop the agent, so that error is only logged."""
+    """Print a line and flush it. If the write fails, for example on a full disk, log a warning and keep
+    the agent running.
+    """
     try:
         sys.stdout.write(f"{line}\n")
         sys.stdout.flush()

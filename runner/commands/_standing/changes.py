@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from vicinal.node._standing.config import NetworkConfig
     from vicinal.topologies._network_file import NetworkFile
 
-# Seconds to wait for the broker, and then for an agent's retained report of its fallback share.
+# Timeouts in seconds. _CONNECT_TIMEOUT is for connecting to the broker. _REPORT_TIMEOUT is for receiving an
+# agent's retained report of its fallback share (the amount that it may use when a decision fails).
 _CONNECT_TIMEOUT, _REPORT_TIMEOUT = 30.0, 5.0
 
 
@@ -178,7 +179,8 @@ async def _find_report(folder: NetworkFolder, member: str, since: int, zero: boo
     found = asyncio.Event()
 
     def receive(topic: str, payload: bytes) -> None:
-        with contextlib.suppress(ValueError, KeyError, TypeError):  # a malformed report proves nothing
+        # Ignore a malformed report, as if the agent had not reported.
+        with contextlib.suppress(ValueError, KeyError, TypeError):
             report = json.loads(payload)
             if report["revision"] >= since and not (zero and any(report["fallback"])):
                 found.set()

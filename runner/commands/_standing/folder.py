@@ -131,7 +131,7 @@ class NetworkFolder:
         for name, text in self.server_files("mosquitto", self.listen, self.path / "broker").items():
             if (
                 name != "mosquitto.conf" or not (self.path / "broker" / name).exists()
-            ):  # keep the user's edits
+            ):  # Do not overwrite mosquitto.conf, which the user may have edited.
                 write_file(self.path / "broker" / name, os.fsencode(text))
         write_file(self.file, _format_network(data).encode(), mode=0o644)
         for member in removed:

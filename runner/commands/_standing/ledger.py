@@ -43,7 +43,9 @@ def main(arguments: argparse.Namespace) -> int:
 
 def _parse_time(text: str) -> float:
     try:
-        if text[4:5] == "-":  # require YYYY-, or Python would parse some Unix times as dates
+        # Require the text to begin with YYYY-, because Python would otherwise parse some Unix timestamps as
+        # dates.
+        if text[4:5] == "-":
             return datetime.datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
         pass

@@ -134,8 +134,8 @@ def _table_row(member: str, decision: Decision) -> tuple[str, str, str, str, str
 
 
 def _describe_result(decision: Decision) -> str:
-    """Format a decision's outcome as a short text, truncated if necessary. This is for networks that
-    define no fallback shares of a resource.
+    """Format a decision's outcome as a short text, truncated if necessary. This function serves networks
+    that define no fallback shares (the amounts of a resource that members may use when a decision fails).
     """
     outcome = [f"{name} {value:.7g}" for name, value in extract_outcome(decision).items() if name != PAYMENT]
     text = ", ".join(outcome) or (json.dumps(decision.result) if decision.result else "")

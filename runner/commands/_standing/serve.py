@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-# The text that each server logs when it accepts connections, and when it has received a new configuration.
+# The text that each broker program logs when it is ready for connections (_READY), and when it has received a
+# new configuration (_RELOADED).
 _READY = {"nats": "Server is ready", "mosquitto": " running"}
 _RELOADED = {"nats": "Reloaded server configuration", "mosquitto": "Reloading config"}
 # Polling intervals in seconds: _POLL_FOLDER for changes to the network's members, and _POLL_LOG for an
@@ -104,7 +105,8 @@ class _Broker:
             return False
         self._configure(server)
         before = server.log.count(_RELOADED[self._program])
-        with contextlib.suppress(ProcessLookupError):  # the wait below detects that the server has exited
+        # If the server has exited, ignore the error here. The wait for its log below detects the exit.
+        with contextlib.suppress(ProcessLookupError):
             os.kill(server.pid, signal.SIGHUP)
         if reloaded := await _wait_for_log(server, _RELOADED[self._program], before):
             self._report(f"reloaded {self._describe()}")
@@ -123,7 +125,8 @@ class _Broker:
 
 
 async def _wait_for_log(server: GuardedServer, text: str, count: int) -> bool:
-    """Wait until the number of times that ``text`` is in the server's log differs from ``count``.
+    """Wait until the server logs ``text`` again. ``count`` is the number of times that its log contained
+    ``text`` before.
 
     Return False if the server exits or takes too long.
     """

@@ -60,7 +60,8 @@ def main(arguments: argparse.Namespace) -> int:
         errors = Console(stderr=True, emoji=False)
         with ProgressCounter(errors, "decisions", len(numbers), quiet=arguments.quiet) as progress:
             study = simulate(network, table, numbers, folder, seed, progress.advance)
-    # An interrupted simulation has written no ledgers, so remove its folder to free the name.
+    # An interrupted simulation has written no ledgers. Remove its folder, so that another simulation can use
+    # the same folder name.
     except BaseException:
         shutil.rmtree(folder, ignore_errors=True)
         raise
@@ -109,7 +110,7 @@ def _store(study: Study, summary: dict[str, Any], table: Path) -> None:
     try:
         (study.folder / SUMMARY).write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
         for name, source in (("network", study.network.path), ("inputs", table)):
-            if source.is_file():  # a pipe cannot be read a second time
+            if source.is_file():  # Copy only regular files, because a pipe cannot be read a second time.
                 shutil.copyfile(source, study.folder / f"{name}{source.suffix or '.txt'}")
     except OSError as error:
         raise UserError(f"{study.folder}: the study cannot be stored: {error.strerror}") from None

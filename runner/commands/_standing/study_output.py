@@ -76,8 +76,8 @@ def _list_outcomes(members: Mapping[str, Any], most: int | None) -> Iterator[dic
 
 
 def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
-    """Return how many of a member's decisions have each status. Omit a failure status if it occurs for no
-    member.
+    """Count a member's decisions by status. A status other than "confirmed" is included only if at least
+    one member has a decision with that status.
     """
     statuses = [key for key in _UNCONFIRMED if any(own[key] for own in members.values())]
     return {key: members[member][key] for key in ("confirmed", *statuses)}

@@ -72,8 +72,8 @@ def _wrong_types(evidence: RecordedRun) -> Iterator[str]:
 
 
 def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
-    # Each agent reports how many agents took part. That count may exceed the number of final reports, because
-    # an agent that died after the last round was counted but left no report.
+    # Each agent reports how many agents took part. That count may exceed the number of final reports: an
+    # agent that died after the last round is included in the count, but left no report.
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
     most -= len(absent - set(evidence.agents))
@@ -154,8 +154,8 @@ def check_stored_result(evidence: RecordedRun) -> Check:
         # Earlier versions of vicinal wrote fewer fields and used different tolerances. For their runs,
         # compare only the fields that were stored, and skip the pass/fail verdict.
         names = [name for name in names if name in stored]
-    # Compare the stored and recomputed pass/fail verdicts only if every agent reported a result. Otherwise
-    # the verdict also depends on why results are missing.
+    # Compare the stored pass/fail verdict with the recomputed one only if every agent reported a result. If
+    # results are missing, the verdict also depends on the reason for their absence.
     elif not gone:
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]

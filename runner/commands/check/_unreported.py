@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def verify_reported(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the mechanism's checks for one connected component of the graph.
+    """Run the mechanism's own checks on one connected component of the graph, and yield their results.
 
     If a participating agent left no final report, the check that recomputes the agents' results is marked as
     not checked.

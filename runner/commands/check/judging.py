@@ -47,7 +47,8 @@ Line = Check  # former name of Check
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
-# The name of the check that every agent has a result. `vicinal check` prints this check only if it fails.
+# The name of the check that fails if an agent has no result. `vicinal check` prints this check only if it
+# fails.
 _RESULTS = "missing-results"
 _NO_CODE = "this needs the run's code, and --no-code was given"
 # The names of the checks, in the order in which they are printed. Mechanism-specific checks are printed just
@@ -128,8 +129,8 @@ def judge(directory: Path, tolerances: Mapping[str, float] | None = None) -> Jud
 
 
 def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
-    """Build a run's ``Judgement`` from its checks. This applies the user's tolerances and adds a check of the
-    outcome stored in ``result.json``.
+    """Combine the results of a run's checks into a ``Judgement``. Apply the user's tolerances, and add one
+    more check, which verifies the outcome stored in ``result.json``.
     """
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
@@ -223,8 +224,8 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
 
 
 def _last_rows(evidence: RecordedRun) -> str | None:
-    """Check that every agent's telemetry ends in the same round, and covers no more rounds than the agents
-    reported.
+    """Check that all agents' telemetry ends in the same round. Also check that it has no more rounds than
+    the agents' final reports state.
 
     Return an error message, or None if the check passes. Asynchronous runs are not checked.
     """

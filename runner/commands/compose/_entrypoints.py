@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 _RUNS = Path("/runs")
-_SHUTDOWN_SECONDS = 8.0  # less than the time after which Docker kills a container that it stops
+# This timeout must be shorter than the time that Docker gives a container to stop before killing it.
+_SHUTDOWN_SECONDS = 8.0
 
 
 def set_up(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int, int]) -> str:
@@ -130,7 +131,8 @@ def _recorder_user(project: Path) -> tuple[int, int]:
     read the run directories that the recorder writes.
     """
     status = project.stat()
-    # With rootless Docker, user 0 in a container is the unprivileged user who runs the engine.
+    # Detect rootless Docker. There, user 0 in a container is not root on the host, but the unprivileged user
+    # who runs the Docker engine.
     users = Path("/proc/self/uid_map")
     rootless = users.exists() and users.read_text("ascii").split()[:2] != ["0", "0"]
     return (status.st_uid, status.st_gid) if status.st_uid or rootless else (NOT_ROOT, NOT_ROOT)

@@ -15,11 +15,13 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# Measured use is 43 MiB for one agent, and 114 MiB for 500 agents with a TLS connection each. Each agent may
-# also keep 1 MiB of unacknowledged telemetry (`vicinal.node.driver.telemetry.LIMIT`), because the recorder
-# has no permission to publish acknowledgements.
+# The base memory limit of an agent process has a fixed part and a part per agent. A process was measured to
+# use 43 MiB with one agent, and 114 MiB with 500 agents that each have a TLS connection. Each agent may also
+# hold 1 MiB of telemetry (`vicinal.node.driver.telemetry.LIMIT`). The telemetry stays buffered because the
+# recorder has no permission to publish acknowledgements.
 _PER_PROCESS, _PER_AGENT = 128, 2  # MiB
-_SMALLEST = 16  # MiB; with less, a container engine may fail to create the container
+# The smallest memory limit in MiB. With a lower limit, a container engine may fail to create the container.
+_SMALLEST = 16
 _OPTION = re.compile(r"(?:(agent|recorder|broker)s?=)?(.*)", re.DOTALL)
 # A container's memory limit is a fixed base plus _HEADROOM times its estimated memory use. The added amount
 # is rounded down to a multiple of _STEP MiB.
@@ -70,8 +72,9 @@ def memory_limits(
 
 
 def _reserve(estimate: int) -> int:
-    """Return the MiB to add to a container's base memory limit, given its estimated use in bytes. The
-    result is rounded down to a multiple of ``_STEP``; the base limit covers the remainder.
+    """Return the MiB to add to a container's base memory limit, given the container's estimated memory use
+    in bytes. The result is rounded down to a multiple of ``_STEP``. The base limit is large enough to make
+    up for this rounding.
     """
     return (_HEADROOM * estimate >> 20) // _STEP * _STEP
 

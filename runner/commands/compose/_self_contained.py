@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 SETUP = "setup"
 # The setup container's mount points for the project directory and for all named volumes.
 PROJECT, VOLUMES = "/project", "/volumes"
-# The volume `state` holds no secrets, and is read-only for the broker and the agents. They hold a shared lock
-# on its file ACTIVE while they run, and exit when the recorder's container creates the file FINISHED.
+# The volume `state` coordinates the containers' shutdown. It holds no secrets, and the broker and the agents
+# mount it read-only. While they run, they hold a shared lock on the file ACTIVE in this volume. They exit
+# when the recorder's container creates the file FINISHED there.
 STATE, STATE_PATH, ACTIVE, FINISHED = "state", "/run/state", "active", "finished"
 SUPERVISOR_FILE = "supervise.sh"
 SUPERVISOR = f"""exec 9< {STATE_PATH}/{ACTIVE}

@@ -74,7 +74,9 @@ class SetupSettings:
 
 
 def layout_of(plan: DeploymentPlan) -> dict[str, Any]:
-    """Return the settings of a deployment plan that can be changed only by regenerating compose.yaml."""
+    """Return the settings of a deployment plan that are written into compose.yaml. Changing any of them
+    requires generating that file again.
+    """
     return {
         "agents": [seat.service for seat in plan.seats],
         "recovery settings": {"restart": plan.restart},

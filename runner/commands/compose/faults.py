@@ -44,8 +44,8 @@ class FaultTargets:
 
 
 def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
-    """Check that the scenario's faults can be injected in containers, and return whether they affect messages
-    and the broker. Return None if the scenario has no faults.
+    """Check that the scenario's faults can be injected in containers. Return two flags that say whether
+    the faults affect messages and whether they kill the broker, or None if the scenario has no faults.
 
     Args:
         loaded: the scenario.

@@ -215,9 +215,9 @@ def mosquitto_conf(plan: DeploymentPlan) -> str:
     text += certificate
     if plan.guest is None:
         return text
-    # Give external (guest) clients their own broker port, which accepts any client id because a guest may
-    # open many connections. Agents cannot log in on that port; otherwise one agent could take another's
-    # client id.
+    # Give external (guest) clients their own broker port. It accepts any client id, because a guest may open
+    # many connections. Agents cannot log in on that port, since there an agent could connect with another
+    # agent's client id.
     text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
     text += f"allow_anonymous false\nacl_file {SECRETS}/guest-acl\n"
     if plan.guest == "password":

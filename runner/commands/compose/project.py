@@ -35,8 +35,8 @@ from vicinal.runner.record import directory
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# The user and group id that owns the secret files if root generates the project. The containers never run as
-# root, so they could not read files owned by root.
+# If root generates the project, the secret files are given this user id and group id. The containers never
+# run as root, so they could not read files owned by root.
 NOT_ROOT = 10001
 _OURS = "Written by `vicinal compose`"
 _COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.
@@ -196,7 +196,9 @@ def _secret_files(loaded: LoadedScenario, plan: DeploymentPlan, run: str, days: 
 
 
 def _write_common(wishes: ComposeOptions, plan: DeploymentPlan, compose: str, environment: str) -> None:
-    """Write the files that hold no secrets. ``environment`` is the start of the file ``.env``."""
+    """Write the project files that hold no secrets. ``environment`` holds the first lines of the file
+    ``.env``.
+    """
     out = wishes.out
     if wishes.broker_image is not None:
         environment += f"VICINAL_BROKER_IMAGE={wishes.broker_image}\n"

@@ -30,8 +30,8 @@ _MOSQUITTO_CONF = "/mosquitto/config/mosquitto.conf"
 # A custom broker image is set in .env, so that compose.yaml has no machine-specific settings and can be
 # committed.
 _BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO}}}"
-# The path of ./runs outside the containers, which the recorder prints with the result. play.sh sets
-# VICINAL_RUNS to the absolute path.
+# The location of the directory ./runs on the host machine. The recorder prints this path with the result.
+# play.sh sets VICINAL_RUNS to the absolute path.
 _RUNS_HERE = "${VICINAL_RUNS:-./runs}"
 # Containers run as the user who owns the secret files. Compose mounts those files with their owner and
 # permissions unchanged, so other users could not read them.
@@ -39,8 +39,9 @@ USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}
 # Files in a container's temporary file system. ALIVE and READY are read by health checks, and CUTS lists the
 # links that the user has cut.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# The limit on open files, which broker connections and the agents' state files need. Some container engines
-# default to 1,024 and nearly all allow 4,096, so request more than 4,096 only when necessary.
+# The limit on open files in a container. Broker connections and the agents' state files count towards it.
+# Some container engines default to 1,024, so the limit is set explicitly. Nearly all engines allow 4,096, so
+# request more only when necessary.
 _FILES, _FILES_PER_AGENT = 4096, 4
 # `docker compose up` shows only the recorder's output. `docker compose logs` shows the other services.
 _QUIET = {"attach": False}
@@ -203,7 +204,8 @@ def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
 
 
 def _image(image: str) -> dict[str, Any]:
-    # Never pull an unqualified image name: it would resolve to an unrelated image on Docker Hub.
+    # Never pull an image whose name has no registry or user prefix. Docker would fetch an unrelated image of
+    # that name from Docker Hub.
     return {"image": image, **({"pull_policy": "never"} if "/" not in image else {})}
 
 
@@ -213,7 +215,8 @@ def _build(checkout: str | None, target: str) -> dict[str, Any]:
     # Escape dollar signs, which Compose would otherwise interpolate.
     context = checkout.replace("$", "$$")
     build = {"context": context, "dockerfile": "docker/Dockerfile", "target": target}
-    # Compose passes a build argument without a value only if the environment defines it.
+    # The build argument is listed without a value, so Compose takes it from the environment. If the variable
+    # is not set, Compose omits the argument.
     return {"build": {**build, "args": ["VICINAL_PYTHON_IMAGE"]}}
 
 

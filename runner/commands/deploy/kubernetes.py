@@ -38,10 +38,10 @@ APPLY_LIMIT = 180_000
 # index in the Job, and LOST counts the earlier pods with that index that failed.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"
-# This script runs a pod's agent process and restarts it after a kill. If Kubernetes restarted the container
-# instead, the Job would not count failed pods. Agents in a replacement pod need that count to learn that they
-# are rejoining a run; without it, they would wait forever in round 0. After an out-of-memory kill the
-# script exits, so that the pod's status shows the cause.
+# This script runs a pod's agent process and restarts the process if it is killed. Letting Kubernetes restart
+# the container would not work, because the Job would then not count failed pods. That count tells the agents
+# in a replacement pod that they are rejoining a run; without it, they would wait forever in round 0. If the
+# process was killed for lack of memory, the script exits instead, so that the pod's status shows the cause.
 _AGAIN = f"""echo "$LOST" > {_LIVES}
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MOST_RESTARTS}`; do

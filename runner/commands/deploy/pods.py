@@ -13,7 +13,8 @@ Object = dict[str, Any]
 
 # The id of the user that the container images run as. Volumes belong to the group with the same id.
 USER = 10001
-# Every selector includes this label, because an existing namespace may contain unrelated pods or brokers.
+# Every Kubernetes selector requires this label, so that it does not match unrelated pods or brokers in an
+# existing namespace.
 OURS = {"app.kubernetes.io/name": "vicinal"}
 COMPONENT = "app.kubernetes.io/component"
 # Security settings for each container (BOUND) and each pod (UNPRIVILEGED).
@@ -55,7 +56,9 @@ def pod(
 
 
 def pulled(image: str) -> Object:
-    """Return image settings that also accept images preloaded by `kind load` or `minikube image load`."""
+    """Return a container's image settings. The image is pulled only if the node lacks it, so images
+    preloaded by `kind load` or `minikube image load` also work.
+    """
     return {"image": image, "imagePullPolicy": "IfNotPresent"}
 
 

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
 _OURS = "Written by `vicinal deploy`"
 FIRST = "kustomization.yaml"
-_PLAY = Path(__file__).with_name("play.sh")  # Every deployment gets an identical copy of this script.
+# Every deployment gets an identical copy of this script.
+_PLAY = Path(__file__).with_name("play.sh")
 # Only some deployments have the following files. Regenerating a deployment must remove those that it no
 # longer needs, because play.sh acts on their presence.
 _OPTIONAL = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats.VALUES)

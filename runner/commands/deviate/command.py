@@ -82,7 +82,8 @@ class Help(argparse.RawDescriptionHelpFormatter):
 
     def format_help(self) -> str:
         text = super().format_help()
-        # argparse also calls this method for the usage line of an error, which needs no list of strategies.
+        # argparse also calls this method to print the usage line with an error message. Add the list of
+        # strategies only to the full help.
         if not text.endswith(EXAMPLES):
             return text
         from vicinal.interface import plugins
@@ -226,8 +227,8 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
             raise UserError(f"--sizes {text}: expected {expected}") from None
     if kind.honest is not None:
         sizes.append(kind.honest)
-    # Avoid testing honest behaviour twice. A ``--sizes`` range can contain the value that makes the strategy
-    # honest, but with a rounding error, so drop such near-duplicates.
+    # Avoid testing honest behaviour twice. One deviation size corresponds to honest behaviour, and a
+    # ``--sizes`` range may contain that size with a rounding error. Drop such near-duplicates.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
     near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
 # A run that does not converge is evaluated by averaging its allocations and payments over its final rounds.
-# The average covers the fraction 1/PART of the run, up to a limit of MOST rounds.
+# The average covers the last 1/PART of the rounds, but no more than MOST rounds.
 PART, MOST = 4, 1000
 
 

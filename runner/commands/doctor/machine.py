@@ -27,7 +27,8 @@ _BLOCK = 4096  # bytes per test write, about the size of a few rounds' messages
 _WRITES = 20
 # A disk is slow if one sync takes more seconds than this, about the duration of a round in a small network.
 _SLOW_DISK = 0.02
-_ROOM = 100e6  # Warn if fewer bytes than this are free. A run of 31 agents records a few kB per round.
+# Warn if fewer bytes than this are free. A run of 31 agents records a few kB per round.
+_ROOM = 100e6
 # Warn if the clock's resolution is coarser than this many seconds, because agents must measure timeouts of
 # only tens of milliseconds.
 _SLOW_CLOCK = 1e-3
@@ -82,7 +83,8 @@ def folder(name: str, path: Path, use: str) -> Diagnosis:
     try:
         with tempfile.TemporaryFile(dir=there):
             pass
-        if not hasattr(os, "statvfs") and os.name != "nt":  # disk_usage needs statvfs or Windows
+        # `shutil.disk_usage` works only on Windows and on systems that have os.statvfs.
+        if not hasattr(os, "statvfs") and os.name != "nt":
             return Diagnosis(name, "ok", f"{path}, free space unknown")
         free = shutil.disk_usage(there).free
     except OSError as error:
