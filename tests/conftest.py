@@ -11,8 +11,10 @@ from hypothesis import HealthCheck, settings
 for name in ("FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "TTY_INTERACTIVE", "COLUMNS", "LINES"):
     os.environ.pop(name, None)
 
-gc.set_threshold(20_000)  # Agent processes use the same garbage collection threshold.
-# Tests run in parallel, and idle OpenBLAS threads in each subprocess would waste CPU time.
+# Use the same garbage collection threshold as the agent processes.
+gc.set_threshold(20_000)
+
+# Limit OpenBLAS to one thread. Tests run in parallel, so idle threads in subprocesses would waste CPU time.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 # Disable Hypothesis deadlines, because shared machines stall at random; the test timeout still catches hangs.

@@ -45,7 +45,7 @@ def test_the_nash_message_is_everybodys_best_response_and_gives_the_optimum(case
 
 def test_the_search_alone_comes_near_to_the_best_response(case):
     """Test that the numerical search for an agent's best response nearly reaches the optimal payoff. The
-    search starts from a wrong demand and does not use the closed-form solution.
+    search starts from a demand that is not optimal, and it does not use the closed-form solution.
     """
     rebuilt, nash, _ = case
     agent = sorted(nash)[1]

@@ -104,8 +104,8 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
     def repeat_wrongly(accounts):
         # Each agent's message relays the other agents' demands. Falsify one such demand in the message of
-        # a30. No agent relies on it, because a30 is a leaf of the tree. The error therefore changes only
-        # a30's own tax, by a quadratic penalty.
+        # a30. No other agent uses the falsified value, because a30 is a leaf of the tree. The error therefore
+        # changes only a30's own tax, by a quadratic penalty.
         accounts["a30"]["result"]["message"][1][0] += 2e-5
 
     tampering.accounts(main_job, repeat_wrongly)

@@ -75,6 +75,8 @@ def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 @pytest.fixture(scope="package")
 def emptied(judged: Deployment) -> Deployment:
-    """Return the finished deployment with its agents stopped, so that tests can connect as agents."""
+    """Stop the agents of the finished deployment and return it. Tests can then connect to its broker in
+    the agents' place.
+    """
     judged.stop(*(service for service in judged.processes if service.startswith("agent-")))
     return judged

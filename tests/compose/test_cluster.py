@@ -132,7 +132,8 @@ def test_pods_of_an_agent_and_of_the_broker_are_lost_and_the_result_is_the_same(
     wait_for_play(played)
     agents = kubectl(own, "get", "pods", "-l", "job-name=agents", "-o", "name")
     server = kubectl(own, "get", "pods", "-l", f"app.kubernetes.io/component={broker}", "-o", "name")[0]
-    signal_child(own, agents[2], "KILL")  # The pod restarts the killed agent process.
+    # Kill one agent process. Its pod restarts it.
+    signal_child(own, agents[2], "KILL")
     # Pause the recorder, so that it reconnects to the replaced broker later than the agents.
     signal_child(own, "job/recorder", "STOP")
     kubectl(own, "delete", "--grace-period=1", agents[1], server)

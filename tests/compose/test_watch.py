@@ -82,7 +82,8 @@ def test_the_run_ends_with_the_last_result_and_once(heard):
         assert not heard.ended
         heard.report(agent, "result")
         heard.report(HUB, "result")  # agents retransmit their results
-    assert heard.ended == 1 + 1  # the duplicate result triggers the end-of-run callback a second time
+    # The end-of-run callback fires for the last result, and again for the duplicate that follows it.
+    assert heard.ended == 1 + 1
     assert heard.watch.missing == []
     assert heard.watch.failure is None
 

@@ -180,8 +180,8 @@ def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
 def test_an_estimate_whose_weight_is_not_positive_is_vetoed():
     g = ratio(1.0, ["b"])
     next(g)
-    # Simulate a restarted neighbour b that takes back the amounts it sent earlier. The agent's estimate is a
-    # ratio, and this makes its denominator negative.
+    # Simulate a restarted neighbour b that takes back the amounts that it sent earlier. The agent's estimate
+    # is a ratio of two sums, and b's message makes the denominator negative.
     say = g.send(Heard({"b": (-3.0, -2.0)}))
     assert say.report == VETO
     assert say.record["estimate"] == 1.0  # the previous estimate is kept
@@ -218,7 +218,7 @@ def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
         says[i] = protocols[i].send(Heard(said, told))
         for j, flow, *_ in says[i].snapshot[3]:
             if j in told and last.get((i, j)) == told[j]:
-                assert flow != -told[j]  # a repeated message does not undo later updates
+                assert flow != -told[j]  # a duplicate message must not reset the flow
             elif j in told:
                 assert flow == -told[j]
             last[i, j] = told.get(j)
@@ -232,7 +232,7 @@ def test_a_restarted_agent_lets_its_neighbours_memory_of_the_flow_stand():
     assert not next(g).to
     say = g.send(Heard({"b": (40, 0.5)}, {"b": 0.25}))
     assert set(say.to) == {"b"}
-    assert say.report == VETO  # no message from c has arrived yet
+    assert say.report == VETO  # the agent must not stop before it has heard from c
     assert say.snapshot[3][0][:2] == ("b", -0.25)
 
 

@@ -29,7 +29,7 @@ BY_NUMPY = ("minimum", "ratio", "flow")
 
 
 def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
-    """Return the cheap test cases for the consensus algorithms named in ``primitives``.
+    """Return the test cases that are cheap to simulate, for the consensus algorithms in ``primitives``.
 
     A case is cheap if its expected number of rounds, times a factor for the graph's size, is at most
     ``within``.

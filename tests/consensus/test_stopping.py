@@ -208,7 +208,7 @@ def test_in_rounds_reads_only_what_is_well_formed():
         ("0", (0, 0), None),
     ):
         assert not say.accepts(body, "b")
-    # A message that arrived one round early is validated again when its round begins.
+    # The message below arrives one round early. The agent must validate it again when that round begins.
     g = in_rounds(lambda r: counters(1, r), ["b"])
     next(g)
     assert g.send(Heard({"b": (1, "nonsense", (0, 5))}, report=True)).body[0] == 1

@@ -151,7 +151,7 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
 
 @pytest.mark.parametrize("over", ["lockstep", "virtual"])
 def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
-    """Test that ``vicinal deviate`` gives no verdict on a strategy that changes no message.
+    """Test that ``vicinal deviate`` does not say whether a lie is profitable if the lie changes no message.
 
     Here agent a01 should falsely claim to need an extra link, but it has no other link within reach.
     """
@@ -188,7 +188,8 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
     )
     down, honest, up = (point["changes_report"] for point in json.loads(said)["points"])
     assert not honest
-    # There are only two preference types, so the agent can claim a higher or a lower type, but not both.
+    # There are only two preference types, and the agent has one of them. It can therefore lie in only one
+    # direction, upwards or downwards.
     assert down != up
 
 

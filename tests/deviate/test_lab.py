@@ -136,9 +136,9 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
 
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(strategy, size):
-    # A liar must gain exactly as much under the unicast mechanism with weak budget balance as under plain
-    # price iteration. In both cases the liar pays only price times allocation, and the other agents take
-    # prices as given.
+    # Compare the unicast mechanism (with weak budget balance) with a plain market that only adjusts prices. A
+    # liar must gain the same in both, because in both it pays only price times allocation, and the other
+    # agents take prices as given.
     report = tried("unicast, weak", strategy, size)
     lie = next(p for p in report.points if p.size == size)
     assert lie.learning.rest

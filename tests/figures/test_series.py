@@ -31,8 +31,8 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
     assert len(every) == len(next(iter(run.result.allocation.values())))
     for good, each in enumerate(every):
         for k, agent in enumerate(each.names):
-            # The last plotted allocation may differ slightly from the run's result, because recording ends
-            # one round earlier. Require exact equality only for the network mechanism.
+            # Recording ends one round before the run does, so the last plotted allocation may differ slightly
+            # from the result. The exception is the run named "network", where the two must be equal.
             within = 0.0 if kind == "network" else 1e-4
             assert each.values[-1, k] == pytest.approx(run.result.allocation[agent][good], abs=within)
             assert each.targets[k] == run.result.optimal_allocation[agent][good]
@@ -42,7 +42,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
 def test_the_error_of_a_network_run_ends_at_that_of_the_outcome(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)
     assert distance(run).values[-1] == run.result.allocation_error
-    # The stored measurements include one iteration after the final outcome, which the figure omits.
+    # The agents record one more iteration after they reach the outcome. The figure omits that iteration.
     assert read(runs[kind]).series("step")[1].max() == run.record.series("step")[1].max() + 1
 
 
@@ -159,8 +159,8 @@ def test_exact_primitives_are_drawn_by_what_their_agents_know(runs: dict[str, Pa
     known = opened(runs, "counted")
     (counts,) = called(known, "counts")
     assert counts.values[0].tolist() == [1.0] * 7
-    # The first agent must end up counting all seven agents. The others may reach that count too late to
-    # record it.
+    # Each agent records how many agents it knows of. The first agent's count must reach seven. The other
+    # agents may reach seven only after their last recorded round.
     assert counts.values[-1, 0] == 7.0
     assert counts.targets.tolist() == [7.0] * 7
     assert (np.diff(counts.values, axis=0) >= 0).all()

@@ -105,7 +105,7 @@ def test_a_voter_keeps_few_bytes_per_alternative_and_round():
         lockstep.play(group, lambda *_: used.append(tracemalloc.get_traced_memory()[0]))
     finally:
         tracemalloc.stop()
-    # The 80 communication rounds between the two samples contain 40 bidding rounds.
+    # The two memory samples are 80 communication rounds apart, which corresponds to 40 rounds of bidding.
     assert used[100] - used[20] < 12 * (2 * 200 * 40)
 
 

@@ -25,8 +25,8 @@ RULES = {
 
 
 def play(graph, scores, sides=None, alone=None, **rules):
-    """Run APEX allocation in lockstep, or matching if ``sides`` is given. Return the agents' results and a
-    central replay of the run from their bids.
+    """Run APEX allocation in lockstep, or matching if ``sides`` is given. Return the agents' results, and
+    the same run as recomputed centrally from their bids.
     """
     names = [f"a{k:02d}" for k in range(len(graph))]
     near = {names[i]: tuple(sorted(names[j] for j in graph[i])) for i in graph}

@@ -1,4 +1,6 @@
-"""Test regularised assignments against optimality conditions and closed-form equilibria."""
+"""Test APEX assignments with a regularised objective, by checking the optimality conditions and comparing
+with closed-form equilibria.
+"""
 
 import math
 

@@ -34,7 +34,7 @@ PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}
 
 
 def parts(contract, types=(1, 1), seed=0):
-    """Return the configurations of two players and a relay between them."""
+    """Return the configurations of three agents: two players, and one that relays their messages."""
     kinds = dict(zip("ab", types, strict=True))
     return {
         i: AgentConfig(
@@ -104,8 +104,8 @@ def test_a_table_that_is_no_equilibrium_of_the_game_is_not_believed():
     told = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
-    # Make agent a distribute a wrong equilibrium: it solves the game for all agents, and gets the wrong costs
-    # here.
+    # Agent a solves the game and sends the equilibrium to the other agents. Give it wrong costs, so that it
+    # sends a wrong equilibrium.
     told["a"] = replace(told["a"], contract=other)
     with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ away from those of the prescriptions"):
         played({i: told[i] for i in ("w", "b", "a")})

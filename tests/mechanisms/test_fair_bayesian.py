@@ -131,7 +131,7 @@ def test_no_selection_of_taxes_rewards_a_lie(game, selection):
     try:
         honest = [paid(k, k) for k in (0, 1)]
     except expected.NotTruthful:
-        return  # only negative taxes could keep the high type truthful, so there is nothing to test
+        return  # Skip this case, because the high type would report truthfully only under negative taxes.
     assert honest[0] >= paid(0, 1) - 1e-9
     assert honest[1] >= paid(1, 0) - 1e-9
     every = [(n, p, taxes(n)) for n, p in everybody(beliefs, agents).items()]
@@ -160,8 +160,8 @@ CORN = {
 
 @pytest.mark.parametrize(("agents", "types"), CORN)
 def test_balance_costs_no_room_where_types_are_independent(agents, types):
-    """Test how much better truthful reporting pays than lying under budget-balanced taxes. A closed form and
-    a linear program must both give the published margin.
+    """Test the margin by which a truthful report pays more than a lie, when taxes are budget-balanced. A
+    closed-form expression and a linear program must both give the published value.
     """
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), CORN[agents, types], strict=True):

@@ -48,8 +48,9 @@ def test_capacity_held_back_changes_what_taxes_have_to_be():
         (0.30, 0.02, 4, ["all say low", "the truth"]),
         (0.25, 0.03, 4, ["the truth"]),
         (0.25, 0.04, 4, ["all say high", "the truth"]),
-        # These cases bracket the two tax levels at which untruthful equilibria appear. The agents' auxiliary
-        # messages (nudges) are limited to 1e-9, so their effect is negligible.
+        # Untruthful equilibria appear if the tax is too high or too low. These cases lie just above and just
+        # below each of the two thresholds. The agents' auxiliary messages (nudges) are limited to 1e-9, so
+        # their effect is negligible.
         (0.2777, 1e-9, 1, ["the truth"]),
         (0.2778, 1e-9, 1, ["all say low", "the truth"]),
         (0.1945, 1e-9, 1, ["the truth"]),

@@ -78,7 +78,9 @@ def test_what_truth_gains_is_what_the_planner_loses_by_a_lie(setting, agents, da
     low, high = allocate(setting, as_low), allocate(setting, as_high)
 
     def k(true, mine, other, said):
-        """Return the loss in the true objective when one agent of type ``true`` misreports."""
+        """Return how much the planner's objective falls when one agent of type ``true`` misreports. The
+        objective is evaluated with the agents' true types.
+        """
         counts = [agents - 1 - others, others]
         sizes = {LOW: mine, HIGH: other} if true == LOW else {LOW: other, HIGH: mine}
 

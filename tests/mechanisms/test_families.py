@@ -29,7 +29,8 @@ def small(name, plain):
         chosen.append("topology.agents=7")
         if "counts" in plain["environment"]:  # the numbers of agents of each type must add up to 7
             chosen.append("environment.counts=[5,2]")
-        # Lower the fairness weight eps, so that taxes can still make so few agents report truthfully.
+        # Set the fairness weight eps to 1. With so few agents and a larger weight, taxes may be unable to
+        # make the agents report truthfully.
         if "eps" in plain.get("mechanism", {}):
             chosen.append("mechanism.eps=1.0")
     if "rounds" in plain.get("mechanism", {}):
@@ -81,7 +82,8 @@ def test_a_family_beside_the_scenario_has_everything_that_a_bundled_one_has(besi
     assert main(["show", str(beside)]) == 0
     assert main(["run", str(beside), "--virtual", "--out", run]) == 0
     assert main(["check", run]) == 0
-    assert main(["plot", run, "--what", "speeds,graph", "--nodes", "speeds"]) == 2  # no speed was recorded
+    # This plot must fail, because the run recorded no speeds over time.
+    assert main(["plot", run, "--what", "speeds,graph", "--nodes", "speeds"]) == 2
     assert main(["plot", run, "--nodes", "speeds"]) == 0
     assert "efficiency" in capsys.readouterr().out
 
@@ -135,7 +137,7 @@ def test_a_check_of_words_that_raises_is_found_with_the_word():
     rules = {"life": f"{__name__}:careless"}
     parts = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
     found = malformed.answered(parts)
-    assert found.number == 2  # the validator raises for a dict and for an array
+    assert found.number == 2  # two malformed messages make the validator raise: a dict and an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
     assert found.reason.endswith("when b sends ({},)")
 

@@ -10,7 +10,7 @@ from vicinal.topologies import load_scenario
 
 TRIANGLE = ('topology={generator="complete", agents=3}', "utilities={theta=-1.0}")
 # These settings make a run stall, because rounding errors exceed the requested tolerance. The numbers in
-# messages are near 1, but they inherit the much larger rounding errors of shares near 333,333.
+# messages are near 1, but they are computed from shares near 333,333, whose rounding errors are much larger.
 BELOW_ROUNDING = (
     "environment.capacities=[1e6]",
     "utilities.sigma={uniform=[666666.0, 666667.0]}",
@@ -55,6 +55,7 @@ def test_a_tolerance_below_rounding_stalls(name, mode):
 
 @pytest.mark.parametrize(("name", "delta"), [("tables", 0.5), ("summary", 4 / (1 + 33**0.5))])
 def test_an_asynchronous_cycle_stalls(name, delta):
-    # With this price scale ``delta``, the best-response map has an eigenvalue of modulus 1, so it cycles.
+    # With this price scale ``delta``, the best-response map has an eigenvalue of modulus 1, so the agents'
+    # messages oscillate.
     parts = configure(name, "free", delta, "mechanism.unguaranteed=true")
     assert_stalled(run_agents(parts), "oscillate")

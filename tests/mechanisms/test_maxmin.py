@@ -1,4 +1,6 @@
-"""Tests of both maxmin mechanisms, by enumerating all reports and by running the protocol."""
+"""Test the two mechanisms for max-min fair bandwidth allocation. Some tests try every report that an agent
+could make, and others run the protocol.
+"""
 
 import itertools
 
@@ -10,7 +12,7 @@ from vicinal.topologies import ScenarioError
 
 
 def reports_on(links):
-    """Return all subsets of the links."""
+    """Return every set of links that an agent could claim to need, that is, all subsets of ``links``."""
     return [frozenset(c) for k in range(len(links) + 1) for c in itertools.combinations(sorted(links), k)]
 
 
@@ -34,7 +36,8 @@ def test_agents_that_report_nothing_bind_nobody():
 def test_every_equilibrium_of_the_second_mechanism_has_the_largest_least_amount():
     supplies = {"l1": 1.0, "l2": 3.0}
     every = reports_on(supplies)
-    # An agent's report names a set of needed links for each of the two agents. List all such reports.
+    # In this mechanism, each agent reports both the links that it needs and the links that the other agent
+    # needs. List all possible reports.
     tables = list(itertools.product(every, repeat=2))
     for truth in itertools.product(every[1:], repeat=2):
         best = share(supplies, truth)

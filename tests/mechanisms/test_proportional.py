@@ -1,4 +1,6 @@
-"""Tests of two-sided markets against convex programs, best responses and malformed messages."""
+"""Test two-sided markets. The tests compare outcomes with a convex solver's, check that bids are best
+responses, and send malformed messages.
+"""
 
 from __future__ import annotations
 

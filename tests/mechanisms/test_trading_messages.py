@@ -43,7 +43,8 @@ def test_a_link_takes_bids_within_budget_and_supply(bid, good):
     ("src", "grants", "good"),
     [
         ("l1", (("l1", 1.0, 1.0, 0.5, 2.0, True),), True),
-        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),  # a price for an unneeded link is accepted
+        # The agent accepts a price for a link that it does not need.
+        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),
         ("a2", (("l1", 1.0, 1.0, 0.5, 2.0, True),), False),  # the sender does not manage this link
         ("l1", (("l1", -1.0, 1.0, 0.5, 2.0, True),), False),
         ("l1", (("l1", 1.0, 1.0, 0.5, 0.0, True),), False),

@@ -47,8 +47,9 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
     record = parquet.read(tmp_path / "run")
     assert len(record) or loaded.family.silent(loaded.rules)
 
-    # The problem sizes that are counted before the scenario is built must not exceed the final sizes.
-    # Likewise, the estimates derived from them must not exceed what the run actually needed.
+    # The problem's size (agents, edges and so on) is counted before the scenario is fully built. No early
+    # count may exceed the final one. The message size and column count estimated from these counts must not
+    # exceed those of the actual run.
     for count in counts:
         for field in ("agents", "edges", "degree", "numbers"):
             assert getattr(count, field) <= getattr(counts[-1], field), field

@@ -14,8 +14,8 @@ from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.node.utilities import build
 
-# The tolerance for rounding errors in a sum of up to 8 demands. Demands are scaled down as agents relay them,
-# and scaling them back multiplies each error by at most 4.
+# The tolerance for rounding errors in a sum of up to 8 demands. Agents scale a demand down each time they
+# relay it. Undoing that scaling multiplies the demand's rounding error by at most 4.
 ROUNDING = 1e-13
 XI = 0.875
 CAPACITIES = [5.0, -3.0, 2.0]

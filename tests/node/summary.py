@@ -15,8 +15,8 @@ import numpy as np
 
 @dataclass
 class Message:
-    """One agent's message: its demand y, the total demand n in each neighbour's subtree, and copies q of
-    neighbours' demands. Each value has one entry per good.
+    """One agent's message. ``y`` is its own demand, ``n[j]`` is the total demand in neighbour j's subtree,
+    and ``q[j]`` is a copy of neighbour j's demand. Each value has one entry per good.
     """
 
     y: np.ndarray

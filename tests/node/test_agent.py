@@ -456,7 +456,8 @@ def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     earlier.agent.hello()
     (_, own, _) = earlier.out[-1]
     wire.agent.hello()
-    # The agent must not take its own status from the earlier launch for another agent with the same id.
+    # The agent receives its own status message from the earlier launch. It must not conclude that a second
+    # agent is using its id.
     wire.agent.receive_status("b", own)
     stale = status.sealed(wire.digest, "one")
     # This status message is left over from an earlier launch that had other mechanism rules. The agent must

@@ -281,8 +281,8 @@ def test_public_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(DIRECTED, utilities, public(tolerance=1e-8)).results
     x, prices = utilities.public_optimum()
     for k, i in enumerate(sorted(DIRECTED)):
-        # At the equilibrium each agent's price equals its marginal value. The tolerance allows for a demand's
-        # error, multiplied by the price scale and the number of agents.
+        # At the equilibrium each agent's price equals its marginal value. The tolerance allows for a price
+        # error of (error of a demand) * (price scale) * (number of agents).
         assert got[i].price[0] == pytest.approx(float(prices[k, 0]), rel=0, abs=1e-5)
         assert got[i].tax == pytest.approx(float(prices[k, 0] * x[0]), rel=0, abs=1e-4)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
@@ -340,8 +340,7 @@ def test_prices_and_taxes_are_those_of_the_optimum():
         # An agent's price equals its marginal value at a best response. The price error is therefore at most
         # the allowed allocation error (1e-8 * 10/7) times the largest possible curvature of a utility.
         assert got[i].price[0] == pytest.approx(float(multiplier[0]), rel=0, abs=1e-6)
-        # The tax is the cost of the amount above an equal share, plus squared penalties that are negligible
-        # here.
+        # The tax is price * (allocation - equal share), plus quadratic penalties that are negligible here.
         tax = float(multiplier[0] * (x[k, 0] - 10.0 / 7))
         assert got[i].tax == pytest.approx(tax, rel=0, abs=1e-5)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5

@@ -89,7 +89,8 @@ GAMES = {
 
 @pytest.fixture(autouse=True)
 def arrays_of_few(monkeypatch):
-    """Make the trading post use its vectorised code for as few as 8 nodes per process.
+    """Make the trading-post mechanism use its vectorised implementation in any process that runs at least
+    8 nodes.
 
     A test with 23 nodes in three processes then mixes both implementations: two processes are vectorised and
     one is not.
@@ -126,8 +127,9 @@ def one_by_one(parts, observe=None):
 
 @pytest.mark.parametrize("game", GAMES)
 def test_arrays_over_all_agents_say_measure_and_return_the_bits_of_agents_one_by_one(game, monkeypatch):
-    # Disable the summary mechanism's initialisation for whole networks, so that the test covers the one that
-    # host processes use. The disabled one sends shorter messages and has its own test.
+    # The summary mechanism has a special initialisation for a process that runs the whole network. It sends
+    # shorter messages and has its own test. Disable it, so that this test covers the initialisation for a
+    # process that runs only some of the agents.
     monkeypatch.setattr("vicinal.mechanisms.summary.block.start_whole_network", lambda parts: None)
     parts, expected, got = parts_of(*GAMES[game]), [], []
     alone = one_by_one(parts, lambda round_, says: expected.append(heard(says)))
@@ -163,7 +165,9 @@ def hosts_of(parts, shares, there=None):
 
 
 def said_soundly(round_, says):
-    """Assert that each host, which runs a group of agents, accepts the other hosts' messages as valid."""
+    """Assert that each host accepts the other hosts' messages as valid. A host is a process that runs
+    several agents.
+    """
     for (host, say), (other, theirs) in permutations(says.items(), 2):
         assert say.accepts(theirs.body, other)
         assert host not in theirs.to or say.accepts_told(theirs.to[host], other)

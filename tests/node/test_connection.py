@@ -89,7 +89,7 @@ async def test_time_that_one_has_run_out_of_is_given_to_all(monkeypatch):
 
     await connected(Slow(), 4, Gate(1))
     assert given[0] == 0.01
-    # The timeout must grow quickly after failures. The four connections together may make at most three
-    # attempts with too short a timeout.
+    # The connection timeout must grow quickly after failures. Across all four connections, at most three
+    # attempts may fail because their timeout was too short.
     assert sum(timeout < 0.03 for timeout in given) <= 3
     assert max(given) <= 0.08

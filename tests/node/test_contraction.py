@@ -66,7 +66,7 @@ class Joint:
 
 
 def literal_rows(graph, xi, delta, a):
-    """Compute exact reference values for each agent's terms of the contraction bound.
+    """Compute, in exact arithmetic, the two sums from which each agent's contraction bound is derived.
 
     The result holds the expected ``weight_sum`` and ``row_sum`` as fractions. ``a`` is the inverse curvature
     of the agent's utility.
@@ -84,7 +84,8 @@ def literal_rows(graph, xi, delta, a):
 def joint(request):
     graph = GRAPHS[request.param]
     utilities = thesis(graph, seed=1)
-    # Choose a price scale delta 1.4 times as large as the smallest at which best response can contract.
+    # Best response can be a contraction only if the price scale delta exceeds a threshold. Use 1.4 times that
+    # threshold.
     delta = float(1.4 * len(graph) * (-1 / (2 * utilities.theta)).max() / 2)
     return Joint(graph, utilities, 0.9, delta), utilities, delta
 
@@ -92,8 +93,8 @@ def joint(request):
 def test_rows_of_the_jacobian_sum_to_the_formula(joint):
     beta, utilities, delta = joint
     eps = 1 - 0.9
-    # The tolerances below allow for rounding errors of 1e-14 in each Jacobian entry, which is a difference of
-    # best responses of size up to 100.
+    # Each Jacobian entry is the difference of two best responses, which can be as large as 100. The
+    # tolerances below therefore allow a rounding error of 1e-14 per entry.
     sums = np.abs(beta.jacobian()).sum(axis=1).reshape(beta.n, beta.n + 1)
     for k, i in enumerate(beta.agents):
         a = float(-1 / (2 * utilities.theta[k, 0]))
@@ -115,7 +116,8 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(joint):
     beta, utilities, _ = joint
     a = -1 / (2 * utilities.theta[:, 0])
     delta = tuned_delta(beta.n, a.max())
-    # Compute each agent's contraction bound from its own curvature only, as parameters = "tuned" does.
+    # Compute each agent's contraction bound from the curvature of its own utility only. Agents do the same
+    # under the setting parameters = "tuned".
     own = {i: (a[k], a[k]) for k, i in enumerate(beta.agents)}
     eps = min(best_eps(beta.routes[i], delta, *own[i]) for i in beta.agents)
     bound = max(1 - eps, *(row_bound(beta.routes[i], eps, delta, *own[i]) for i in beta.agents))
@@ -157,8 +159,8 @@ def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(na
         trajectories.append(np.array(trajectory))
     size = np.abs(trajectories[0]).max()
     for other in trajectories[1:]:
-        # The trajectories may differ only by the rounding errors that accumulate over forty rounds. Scaling
-        # the relayed demands back to their undamped size at most doubles each error.
+        # The trajectories may differ only by the rounding errors that accumulate over forty rounds. The loop
+        # above undoes the damping of relayed demands, which multiplies each error by at most 2.
         np.testing.assert_allclose(other, trajectories[0], rtol=0, atol=1e-12 * size)
 
 
@@ -229,7 +231,8 @@ def test_no_guarantee_below_half_n_times_the_largest_curvature(graph, a, factor)
     low, high = a
     delta = factor * len(graph) * high / 2
     for route in routes(graph).values():
-        # With so small a price scale delta, no damping of relayed demands makes best response a contraction.
+        # The price scale delta is too small for best response to be a contraction, whatever the damping of
+        # relayed demands.
         # The Jacobian's row sum exceeds 1 even in the undamped case, eps = 0.
         assert best_eps(route, delta, low, high) == 0.0
 

@@ -26,7 +26,8 @@ def test_lists_of_numbers_reach_the_class_as_arrays_and_the_rest_as_it_is():
     assert utility._user.sigma.dtype == np.float64
     assert (utility._user.low, utility._user.gap) == (0.25, 1)
     rows = [[1.0, 0.5], [-0.5]]
-    # The ragged list is passed on to the user's class, whose constructor raises the error.
+    # A list whose rows differ in length is passed to the user's class as it is. The error comes from that
+    # class's constructor.
     with pytest.raises(ValueError, match="inhomogeneous"):
         build(spec("Coupled", 2, sigma=[1.0, 2.0], rows=rows))
     assert [bound.tolist() for bound in utility.curvature] == [[0.25, 0.25], [1.25, 1.25]]
@@ -159,8 +160,9 @@ def test_a_curvature_that_leaves_its_bounds_along_a_diagonal_only_is_noticed():
 
 @pytest.mark.parametrize(("press", "seen"), [(0.8, 2.6), (-0.3, 0.4)])
 def test_a_curvature_is_looked_at_from_all_sides_even_if_the_search_takes_no_step(press, seen):
-    # Checking one good at a time would miss this utility's invalid curvature. Along either good it is 1 +
-    # press, within the declared bounds. Along both together it is 1 + 2 * press, outside them.
+    # Checking one good at a time would miss this utility's invalid curvature. If only one good's amount
+    # changes, the curvature is 1 + press, which is within the declared bounds. If both amounts change
+    # together, it is 1 + 2 * press, which is outside the bounds.
     utility = build(spec("BrokenPairKnown", 2, sigma=6.0, press=press))
     with pytest.raises(CurvatureLeft) as caught:
         utility.demand(utility.gradient(np.array([4.0, 4.0])))
@@ -207,7 +209,7 @@ def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
 @pytest.mark.parametrize("solve", ["separable", "joint"])
 @pytest.mark.parametrize("size", [1e3, 1e8, 1e15, 1e150])
 def test_numbers_too_large_for_the_promise_are_solved_to_rounding(solve, size):
-    # The root lies within a distance of 1 from size / 3. For such large roots, floating-point precision
+    # The solution of gradient(x) = 1 is size / 3, give or take 1. At this magnitude, floating-point precision
     # limits the solver's accuracy.
     calls = []
 

@@ -1,4 +1,6 @@
-"""Tests of the planner's optimum against an independent solver and against the optimality conditions."""
+"""Test the centrally computed optimal allocation, by comparing it with an independent solver's and by
+checking the optimality conditions.
+"""
 
 from __future__ import annotations
 

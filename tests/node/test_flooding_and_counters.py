@@ -174,7 +174,8 @@ def test_stop_comes_2d_rounds_after_all_stay_satisfied_unless_it_came_earlier(da
     last = max([k for s in schedules.values() for k, happy in enumerate(s) if not happy], default=-1)
     k, _ = stops(graph, schedules, bound)
     assert k <= last + 1 + 2 * bound
-    if k < last + 1 + 2 * bound:  # an early stop requires an earlier round in which all had converged
+    # The agents may stop sooner only if all of them had converged in some earlier round.
+    if k < last + 1 + 2 * bound:
         assert any(satisfied(schedules, t) for t in range(last + 1))
 
 
@@ -188,7 +189,7 @@ def test_stop_comes_exactly_2d_rounds_after_the_last_is_satisfied(data, graph, f
 
 
 def test_satisfaction_lost_after_the_announcement_does_not_reopen_the_run():
-    """An agent whose residual grows again after the stop was announced still stops."""
+    """Test that the agents stop once the stop has been announced, even if they are no longer converged."""
     graph = tree(7)
     d = diameter(graph)
     # All agents claim convergence for the first d + 1 rounds and never again, where d is the graph's

@@ -137,7 +137,7 @@ def test_the_newest_message_counts_may_be_heard_again_and_older_ones_are_dropped
 
 def test_a_body_that_cannot_be_read_is_counted_and_the_older_one_stays():
     wire = Wire()
-    # This malformed message arrives before the protocol has started and can validate it.
+    # This malformed message cannot be validated on arrival, because the protocol has not started yet.
     wire.message("c", 0, 7)
     wire.start()
     wire.message("a", 0, "good")
@@ -211,7 +211,8 @@ def test_it_leaves_neighbours_that_are_silent_and_answers_when_one_speaks_again(
     assert 10.0 < wire.now < 11.0
     del wire.out[:]
     wire.message("a", 1)
-    # The agent must not answer this duplicate message, because a duplicate may itself be a reply.
+    # The agent must not reply to the duplicate below, because neighbour a may have sent it in reply to the
+    # agent's own message.
     wire.message("a", 1)
     assert [(t, codec.decode(p).body) for t, p, _ in wire.out] == [("test/b/to/a", "b1")]
 
@@ -265,8 +266,8 @@ def test_the_log_holds_a_message_once():
     wire.start()
     wire.message("a", 0, "once")
     wire.tick(5)
-    # The crash-recovery log must store the received message only once. The entries for the four later steps
-    # hold just the list of excluded neighbours, with which every entry starts.
+    # The crash-recovery log must store the received message only once. Every log entry starts with the list
+    # of excluded neighbours, and the entries of the four later steps must hold nothing else.
     assert [len(entry) for entry in store.saved.log] == [2, 1, 1, 1, 1]
 
 

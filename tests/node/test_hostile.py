@@ -22,7 +22,7 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.testing import Network, parts_of
 
 END = codec.COUNT_LIMIT - 1
-WORDS = 300  # the number of hostile messages in the restart storm test
+WORDS = 300  # the number of hostile messages in the test that forces repeated restarts
 
 
 def playing(**changes):
@@ -127,7 +127,8 @@ def test_a_storm_of_restarts_is_bounded_counted_and_named(storm):
     agent = wire.agent
     assert agent.restarts.by == {"a": BURST}
     assert agent.rejected["epoch-storm"] >= 1000 - BURST
-    # A neighbour that leaves and returns restarts the protocol twice: one epoch without it and one with it.
+    # The epoch number counts restarts. A neighbour causes one restart when it leaves, and another when it
+    # returns.
     assert agent.epoch <= 2 * BURST + 2
     # At each restart the agent publishes only its status and its first message to its two neighbours.
     assert len(wire.out) <= 8 * (2 * BURST + 2)

@@ -1,4 +1,6 @@
-"""Tests of the learning dynamics against the formulas in docs/learning.md, in isolation and in play."""
+"""Test that the learning dynamics follow the formulas in docs/learning.md, both on their own and when
+agents use them in a game.
+"""
 
 from __future__ import annotations
 
@@ -96,8 +98,8 @@ def test_spread_is_how_far_what_is_remembered_is_from_the_newest_message(name):
             "k-period": past[-3:],
             "own": past[-2:],
             "fictitious": [sum(past) / len(past)],
-            # Exponential dynamics remember a running average of past messages. Compute it by solving belief =
-            # (average + newest message) / 2.
+            # Exponential dynamics remember a running average of past messages. Since belief = (average +
+            # newest message) / 2, that average is 2 * belief - newest message.
             "exponential": [2 * expected_belief("exponential", past) - past[-1]],
         }[name]
         far = max(float(np.abs(m - past[-1]).max()) for m in remembered)
@@ -359,14 +361,14 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     says = play_of(contract, learning.build(RULES[name]), [same] * 60, ConvergenceTest(1e-6, 1e-3))
     residuals = [say.record["residual"] for say in says[1:]]
     quiet = [say.report for say in says[1:]]
-    # Only the initial message differs from the best response. The neighbours' messages never change, so the
-    # best response is constant.
+    # The neighbours' messages never change, so the agent's best response is constant. Only the agent's
+    # initial message differs from it.
     assert residuals[0] > 1
     assert max(residuals[1:]) <= 1e-12
     first = quiet.index(True)
     assert all(quiet[first:])
-    # Convergence must wait until old messages have faded from the agent's memory. Each remembered message
-    # must differ from the newest by at most ``ConvergenceTest.reach`` / 2.
+    # The agent must not claim convergence while its learning dynamics still remember very different messages.
+    # Each remembered message must differ from the newest by at most ``ConvergenceTest.reach`` / 2.
     assert first >= {"k-period": 3, "own": 2, "exponential": 10}[name]
 
 
@@ -434,7 +436,7 @@ def test_play_without_a_guarantee_that_converges_stops_and_promises_nothing():
         assert row["threshold"] == pytest.approx(1e-4 * 0.01 / (1 + s / 6), rel=1e-9)
     assert not any(r.guaranteed for r in got.results.values())
     assert all(r.satisfied for r in got.results.values())
-    # The result is accurate in this instance, although that is not guaranteed.
+    # The result happens to be accurate for this problem, although no contraction bound guarantees it.
     assert max(errors(got.results, utilities, contract)) <= 1e-3
 
 

@@ -42,7 +42,8 @@ def test_silence_makes_a_suspect_and_a_long_one_is_down():
 
 def test_where_all_are_silent_for_longer_nobody_is_suspected_and_soon_after_silence_is_silence_again():
     liveness, now = heard("ab"), 0.0
-    for silence in [1.5, 2.5, 3.0, 4.0, 4.0, 4.0] * 2:  # the neighbours are slow, but this agent is not
+    # Both neighbours are silent for long periods, while this agent keeps running normally.
+    for silence in [1.5, 2.5, 3.0, 4.0, 4.0, 4.0] * 2:
         look_until(liveness, now, now + silence)
         assert liveness.suspects() == {}
         now += silence

@@ -243,7 +243,9 @@ def test_a_free_run_starts_again_without_one_that_died(seed):
 
 
 def bare(part, resume=None):
-    """Average without a discovery phase or stopping rule, and continue if a neighbour is lost."""
+    """Return an averaging protocol that has no network discovery and no stopping rule. It continues if a
+    neighbour is lost.
+    """
     return ratio(part.utility["value"][0], part.hears, max_rounds=800, resume=resume)
 
 

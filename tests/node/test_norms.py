@@ -100,8 +100,8 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
         for good in range(goods):
             h = float(-2 * utilities.theta[k, good])
             row = public_contraction.row_sum(beta.routes[i], 1 - XI, delta, h)
-            # The tolerances below allow for rounding errors of 1e-14 in each Jacobian entry, which is a
-            # difference of best responses of size 100.
+            # Each Jacobian entry is the difference of two best responses of magnitude 100. The tolerances
+            # below therefore allow a rounding error of 1e-14 per entry.
             assert sums[k, 0, good] == pytest.approx(row, rel=0, abs=1e-10)
             for r in range(beta.n):
                 expected = XI * (row if r == k else 1.0)
@@ -128,9 +128,9 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
         assert row <= bound * (1 + 1e-12)
         assert bound <= block * (1 + 1e-12)
         if len(route.agents) * delta >= high:
-            # For a large price scale delta, the flattest utility is the worst case for both terms of the
-            # contraction bound in the block norm (Euclidean over goods). The bound must then equal the
-            # Jacobian's row sum for that utility.
+            # In the block norm (Euclidean over goods), the contraction bound has two terms. If the price
+            # scale delta is large, both terms are largest for the utility with the least curvature. The bound
+            # must then equal the Jacobian's row sum for that utility.
             lowest = public_contraction.row_sum(route, eps, delta, low)
             assert block == pytest.approx(lowest, rel=1e-12)
 

@@ -70,8 +70,8 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
     nash = setting.nash()
     profile = setting.exact.read(nash)
     i = setting.agents[0]
-    # Allow deviations a tiny gain, because the equilibrium message has relative rounding errors of up to
-    # 1e-12. The gain is at most the payoff's curvature times the squared error.
+    # A deviation may gain a tiny amount, because the equilibrium message has relative rounding errors of up
+    # to 1e-12. The gain is at most the payoff's curvature times the squared error.
     slack = EXACT(25 * (1e-12 * max(np.abs(m).max() for m in nash.values())) ** 2 * nash[i].size)
     at_rest = setting.exact.utility(i, profile)
     for step in deviations(nash[i].shape, 300, seed=1):
@@ -79,8 +79,8 @@ def test_nobody_gains_by_deviating_from_the_nash_message(setting):
 
 
 def test_everybody_prefers_the_equilibrium_to_an_equal_split(setting):
-    """Test that each agent's equilibrium payoff is at least its utility from a free equal share of the
-    capacity.
+    """Test that each agent is at least as well off at the equilibrium as it would be with an equal share
+    of the capacity and no tax.
 
     This holds because x_i* maximises v_i(x) - lambda.x and the tax is lambda.(x_i* - c/N).
     """

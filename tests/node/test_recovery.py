@@ -61,8 +61,8 @@ def stopping(part, resume=None):
 
 
 def nested(part, resume=None):
-    """Run two sub-protocols in sequence, to test that crash recovery ignores their snapshots. Such a snapshot
-    is incomplete, because it lacks the state of this outer generator.
+    """Run two sub-protocols in sequence. Crash recovery must not resume from a snapshot that a
+    sub-protocol takes, because that snapshot lacks the state of this outer generator.
     """
     x = yield from mix(part)
     y = yield from mix(part)

@@ -1,4 +1,4 @@
-"""Tests of the complete protocol of the summary mechanism against the planner's optimum."""
+"""Test that the complete protocol of the ``summary`` mechanism reaches the centrally computed optimum."""
 
 from __future__ import annotations
 
@@ -229,7 +229,7 @@ def test_work_and_words_of_an_agent_do_not_grow_with_the_network():
 
         run({i: scalable(p) for i, p in all_parts.items()}, hears(graph), observe)
         longest[n] = size[0]
-    assert longest[511] <= longest[15] + 40  # sums of more agents need a few more digits
+    assert longest[511] <= longest[15] + 40  # sums over more agents take a few more bytes
 
 
 def test_result_is_plain_data():

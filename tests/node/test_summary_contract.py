@@ -1,5 +1,5 @@
-"""Tests of the summary mechanism's allocation and tax rules against independently written formulas, for
-single agents and whole networks.
+"""Compare the allocation and tax rules of the ``summary`` mechanism with independently written formulas.
+The tests cover both single agents and whole networks.
 """
 
 from __future__ import annotations
@@ -437,8 +437,8 @@ def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, fam
     rng = np.random.default_rng(1)
     for size in (1e-3, 1.0, 100.0):
         noise = net.random(int(rng.integers(1000)), size)
-        # Perturb only some entries of the equilibrium messages. Otherwise the error bound under test would be
-        # far from tight.
+        # Perturb only some entries of the equilibrium messages. If all were always perturbed, the error would
+        # stay far below the bound under test, and the test would be weak.
         keep = {i: rng.random(rows.shape) < rng.choice([0.1, 1.0]) for i, rows in nash.items()}
         m = {i: rows + noise[i] * keep[i] for i, rows in nash.items()}
         before = math.inf

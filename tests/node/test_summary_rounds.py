@@ -21,7 +21,7 @@ def thesis(graph, seed):
 
 
 def dominated(graph, seed, share, public=False):
-    """Sample quadratic utilities in which one agent dominates the others.
+    """Sample quadratic utilities in which one agent's curvature or inverse curvature dominates the total.
 
     For a public good, that agent has the fraction ``share`` of the sum of all curvatures. For private goods,
     it has that fraction of the sum of all inverse curvatures.
@@ -37,8 +37,8 @@ def dominated(graph, seed, share, public=False):
 
 
 def dominated_log_coshes(graph, seed, share, public):
-    """Sample log-cosh utilities in which one agent has about the fraction ``share`` of the total weight; see
-    ``dominated``. Each agent's curvature varies by a factor of up to 4.
+    """Sample log-cosh utilities whose curvatures are close to those that ``dominated`` samples. The
+    curvature of each utility is not constant, but varies by a factor of up to 4.
     """
     rng = np.random.default_rng(seed)
     made = {}

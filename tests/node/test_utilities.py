@@ -117,8 +117,8 @@ def test_separable_is_said_of_those_only_whose_goods_do_not_meet(utility, data):
             y = data.draw(vectors(utility.goods, -20, 20))
             y[k] = x[k]
             assert utility.gradient(x)[k] == utility.gradient(y)[k]
-    # If a quadratic utility claims to be non-separable, its Hessian must have off-diagonal entries. Skip
-    # other utilities, because a user's class may be separable without declaring it.
+    # If a quadratic utility claims to be non-separable, its Hessian must have off-diagonal entries. This
+    # check applies to no other utility, because a user's class may be separable without declaring it.
     elif isinstance(utility, QuadraticForm):
         assert np.any(utility.hessian != np.diag(np.diag(utility.hessian)))
 

@@ -141,7 +141,9 @@ class BrokenPair:
 
 
 class BrokenPairKnown(BrokenPair):
-    """A ``BrokenPair`` with a closed-form demand for the region where the goods interact."""
+    """A ``BrokenPair`` utility that computes its demand in closed form. The formula holds for amounts at
+    which the two goods interact.
+    """
 
     def demand(self, price, ridge):
         total = (2 * self.sigma - price.sum() + 4 * self.press * self.edge) / (1 + 2 * self.press)

@@ -44,7 +44,7 @@ async def test_the_home_assistant_templates_follow_a_schedule_and_send_valid_inp
         return [float(render(follow["sensor"][0]["state"], now)) for now in times]
 
     assert limits(5) == [0]
-    for revision, share in [(2, 8.09), (1, 9.0)]:  # the second schedule is outdated
+    for revision, share in [(2, 8.09), (1, 9.0)]:  # revision 1 arrives late and must be ignored
         schedule = Schedule(f"{revision}-x", revision, ((10, (5.0,)), (70, (share,)), (120, (6.0,))))
         trigger = {"payload_json": json.loads(encode(schedule_data(schedule)))}
         if render(keep["conditions"][0]["value_template"], trigger=trigger) == "True":

@@ -102,7 +102,7 @@ async def test_a_member_takes_over_from_another_while_the_network_runs(make_gara
     assert await garage.change("add", "f", "--neighbours", "c") == 0
     await garage.broker_log.until("reloaded")
     monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 0.1)
-    assert await garage.change("share", "a=0", "f=8") == 2  # f has no ledger yet
+    assert await garage.change("share", "a=0", "f=8") == 2  # refused, as f's agent has not started yet
     monkeypatch.setattr(changes, "_REPORT_TIMEOUT", 120)
     f = await garage.join("f")
     assert await garage.change("share", "a=0", "f=8") == 0

@@ -60,7 +60,8 @@ def served() -> Iterator[Callable[..., str]]:
             "0",
             *map(str, arguments),
         ]
-        # -P removes the working directory from the import path, so pass pytest's path explicitly.
+        # Python's option -P removes the working directory from the import path, so pass this process's
+        # ``sys.path`` explicitly.
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
         processes.append(process)

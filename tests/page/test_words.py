@@ -1,4 +1,6 @@
-"""Tests of the page's text: the verdict, the outcome summary and the names of goods and links."""
+"""Test the web page's text: whether the run passed, the summary of its outcome, and the names of goods and
+links.
+"""
 
 from __future__ import annotations
 

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 FEW_SECONDS = 6.0
-NO_PLOT = "--set=record.plot=false"  # Plotting takes as long as a small run.
+# This option skips the plot, which takes as long as a small run.
+NO_PLOT = "--set=record.plot=false"
+
 # These options make a run take hours. They select mechanism parameters that provably converge for all utility
 # curvatures from 1/1000 to 1000, and such parameters converge very slowly.
 ENDLESS = (

@@ -28,7 +28,8 @@ def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     The test writes the round number to a file, whose path is in the environment variable named by ``GATE``.
     The agent rejects all messages of that round and so keeps waiting.
     """
-    # The stall is deliberate, so the blocked agent's own process must not report it.
+    # This agent blocks on purpose by rejecting messages. Disable the timeout after which its process would
+    # report those rejections.
     _rejections.SECONDS = math.inf
     gate = Path(os.environ[GATE])
     play = protocol_of(part, resume)

@@ -101,7 +101,8 @@ class Spy:
         return AgentConfig.from_dict(self.starts[0]["agents"][0]["part"]).voice
 
     def hold(self, agent: str, round_: float, folder: Path) -> None:
-        """Block an agent of the next run in the given round, until ``hold_in`` or ``let_go`` is called.
+        """Make an agent block when it reaches the given round of the next run. It stays blocked until
+        ``hold_in`` or ``let_go`` is called.
 
         The other agents block soon afterwards. A restarted agent counts its rounds from 0 again.
 
@@ -116,7 +117,7 @@ class Spy:
         self.hold_in(round_)
 
     def hold_in(self, round_: float) -> None:
-        """Let the blocked agent advance to this round."""
+        """Let the blocked agent advance to the given round, where it blocks again."""
         written = self._gate.with_suffix(".new")
         written.write_text(str(round_))
         os.replace(written, self._gate)

@@ -11,8 +11,8 @@ from vicinal.runner.launch.progress_heard import LaunchState
 if TYPE_CHECKING:
     import pytest
 
-# This setting keeps a run from outpacing the test, by delaying each message by at least 10 ms. The proxy that
-# adds the delay runs in the test process, so the run also waits whenever that process stalls.
+# This setting delays each message by at least 10 ms, so that a run cannot get ahead of the test. The proxy
+# that adds the delay runs in the test process, so the run also waits whenever that process stalls.
 SLOWLY = "faults.delay=[0.01,0.02]"
 LOOK_EVERY = 0.01  # seconds
 

@@ -36,7 +36,10 @@ class Process:
 
     @property
     def role(self) -> str:
-        """The process's role: runner, node (fork server or host), recorder, guard, broker or other."""
+        """The process's role: "runner", "node", "recorder", "guard", "broker" or "other". A node is a
+        process that runs agents, or the fork server that creates such processes. A guard stops the broker
+        if the process that launched the guard dies.
+        """
         program = os.path.basename(self.command[0]) if self.command else ""
         if program in ("nats-server", "mosquitto"):
             return "broker"

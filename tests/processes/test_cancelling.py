@@ -61,9 +61,9 @@ async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatc
         while not MOMENTS[moment](spy):  # noqa: ASYNC110  # the process table raises no events
             await asyncio.sleep(0)
     task.cancel()
-    # Cancellation must stop the run without relying on the runner's own timeouts. This test raised those to
-    # 10 * table.WAIT, so none can expire here. table.WAIT is still long enough for slow imports on a busy
-    # machine.
+    # Cancellation must stop the run without relying on the runner's own timeouts. The test set those timeouts
+    # to 10 * table.WAIT and waits only table.WAIT here, so none of them can expire. The wait is still long
+    # enough for slow imports on a busy machine.
     done, _ = await asyncio.wait({task}, timeout=table.WAIT)
     assert done, f"cancelled at {moment}, it did not return"
     with pytest.raises(asyncio.CancelledError):

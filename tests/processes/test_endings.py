@@ -28,7 +28,8 @@ from vicinal.topologies import load_scenario
 EVERYBODY = {"fork_server": 1, "host": 9, "guard": 1, "broker": 1, "recorder": 1}
 
 
-# Tests abort a run only after it has saved more than ROWS measurements, including some from every agent.
+# Before a test aborts a run, it waits until the run has saved more than ROWS measurements. These must include
+# measurements from every agent.
 ROWS, AGENTS = 100, load_scenario("star-9").agents
 
 
@@ -288,8 +289,8 @@ async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
 
 
 def test_agent_that_is_told_to_end_while_it_connects_ends():
-    # Use uvloop, because it could make the shutdown hang. If a connection attempt is cancelled, uvloop never
-    # calls ``connection_lost``.
+    # If a connection attempt is cancelled, uvloop never calls ``connection_lost``. Check that this does not
+    # make the shutdown hang.
     uvloop = pytest.importorskip("uvloop")
 
     async def connect_and_cancel():

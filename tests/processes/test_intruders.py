@@ -32,7 +32,7 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 
 HUB, LEAVES = "a00", tuple(f"a0{k}" for k in range(1, 9))
-# The two rounds, out of 48, at which tests pause the run by blocking the star graph's central agent. The
+# Tests pause the 48-round run in these two rounds, by blocking the star graph's central agent. The
 # other agents advance one more round and then wait for it.
 FIRST, SECOND = 20, 30
 
@@ -135,7 +135,8 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
     finally:
         await second.close()
     assert outcome(result) == expected
-    # The duplicate process's final telemetry batch must not stop the recording of the original agent.
+    # The duplicate process marks its last telemetry batch as final. The recorder must still keep recording
+    # the original agent.
     assert run.warnings == []
     rounds, residuals, _ = record.read(result.run_dir).series("residual")
     assert rounds.size == result.play_rounds - 1
@@ -292,7 +293,8 @@ async def test_what_is_no_message_is_counted_and_changes_nothing(held, expected,
                 lambda nth=nth: rejected(run, "body") >= nth * len(LEAVES),
                 f"{nth} unreadable bodies are counted by every leaf",
             )
-        # An invalid message for the next round displaces the hub's real one, which must be retransmitted.
+        # Send an invalid message for the next round in the central agent's name. It displaces that agent's
+        # real message, which must then be retransmitted.
         speaker.publish(say, unacceptable(held.voice, HUB, round_ + 1, body)[0])
         # Send an empty message as a marker. Once the leaf agents have rejected it, the test knows that the
         # previous message has arrived too.
@@ -376,7 +378,8 @@ async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held,
     assert outcome(result) == expected
     assert result.dropped["far-epoch"] == 1
     assert result.dropped["epoch-storm"] > 100
-    # A warning must name a01. Other warnings may name agents that forwarded its restart requests.
+    # At least one warning must name a01 as the agent that requested the restarts. Other warnings may name
+    # agents that only forwarded the requests.
     assert any("at the request of a01" in text for text in run.warnings)
 
 
@@ -454,8 +457,8 @@ async def test_recorder_cannot_speak(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    # The intruder must not have caused any dropped messages. Duplicates and rejected bodies do not count,
-    # because the test causes them itself by blocking the central agent.
+    # The intruder must not have caused any dropped messages. Drops of the kinds "duplicate" and "body"
+    # (invalid content) are allowed, because blocking the central agent causes them.
     assert result.dropped.keys() <= {"duplicate", "body"}
 
 

@@ -22,8 +22,8 @@ EVENTS = (
 
 def test_the_others_find_the_optimum_of_those_that_are_left(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
-    # Agent c crashes at once and a joins late, so d, e and f start without them. They are still far from
-    # convergence when e leaves.
+    # Agent c crashes at once and agent a joins late, so agents d, e and f start on their own. Agent e then
+    # leaves long before those three have converged.
     result = run("ring-12", overrides=[*SIX, SLOWLY, EVENTS], out=tmp_path / "run", plot=False)
     # Without c and e the ring splits: d is isolated, and f, a and b continue.
     assert [(part.agents, part.stranded is None) for part in result.components] == [

@@ -102,8 +102,8 @@ def test_released_calls_still_bind(file):
     for name, parameters in json.loads(file.read_text()).items():
         try:
             target = pkgutil.resolve_name(name)
-            # Skip pydantic models whose released signature was saved as empty because they were not built
-            # yet.
+            # Some pydantic models were not fully built when the release's signatures were saved, so their
+            # saved signatures are empty. Skip those models.
             unbuilt = not parameters and inspect.isclass(target) and issubclass(target, BaseModel)
             if parameters is not None and not unbuilt:
                 bind_old_calls(target, parameters)

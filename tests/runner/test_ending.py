@@ -12,8 +12,8 @@ from vicinal.runner.record.parquet import ChunkWriter, read
 
 
 def recorded(tmp_path, *rows):
-    """Record one measurement per (agent, epoch, round, step) tuple, and return the record as read back from
-    disk. Each measurement's allocation is ten times its step.
+    """Write one measurement to disk for each tuple (agent, epoch, round, iteration), and read them all
+    back. The recorded allocation is ten times the iteration number.
     """
     writer = ChunkWriter(tmp_path, "r")
     for agent, epoch, at, step in rows:

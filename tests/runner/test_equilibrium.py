@@ -138,8 +138,8 @@ def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(t
     result = run(name, overrides=chosen, lockstep=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
     assert result.temptation <= 1e-9
-    # A run must fail if an agent could raise its payoff by a relative 1e-6 by deviating. ``temptation``
-    # measures this gain, excluding the part that is due to incomplete convergence.
+    # ``temptation`` is the relative payoff that an agent could gain by deviating, not counting gains that are
+    # due to incomplete convergence. A value of 1e-6 must make the run fail.
     assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).passed
     assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).passed
 
@@ -149,9 +149,9 @@ def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the
     assert "stopping.tolerance: is 1e-30, which rounding error makes unprovable for agent a3's share" in said
     least = float(re.search(r"expected at least ([0-9.e-]+), or", said)[1])
     assert 1e-8 < least < 1e-6
-    # The error message names the smallest usable tolerance. Check that the agents can prove their result
-    # accurate to a slightly larger one. The minimum does not apply with ``stopping.max_rounds`` or
-    # ``stopping.rule=observed``.
+    # The error message names the smallest usable tolerance. With a slightly larger tolerance, the agents must
+    # be able to prove that their result meets it. Smaller tolerances are accepted if ``stopping.max_rounds``
+    # or ``stopping.rule=observed`` is set.
     found = run(
         "network-corn-5", overrides=(f"stopping.tolerance={1.5 * least}", "record.every=0"), virtual=True
     )

@@ -37,7 +37,7 @@ def test_a_run_is_held_against_the_optimum_of_those_that_are_left(tmp_path):
     assert [part.size for part in result.components] == [4]
     assert sum(x for (x,) in result.optimal_allocation.values()) == pytest.approx(4.0)
     assert result.used["corn"] == pytest.approx(1.0)
-    assert len(result.errors) > 3  # per-step errors of the remaining agents
+    assert len(result.errors) > 3  # the remaining agents' allocation error in each iteration
     assert result.regrets
     record = read(tmp_path / "run")
     assert len(record.epochs) > 1
@@ -125,8 +125,8 @@ def test_an_excess_in_an_epoch_before_the_last_is_seen():
 
 def test_what_a_group_takes_is_not_guessed_from_some_of_its_members():
     contracts = contracts_of(load_scenario("network-microgrid-7"))
-    # These three agents share a public good, so they get the same allocation. They load a link of capacity 12
-    # with the weights 0.4, 0.4 and 0.2. Only house-1 also uses the link named "branch".
+    # These three agents share a public good, so they get the same allocation. Their coefficients on a link of
+    # capacity 12 are 0.4, 0.4 and 0.2. Only house-1 also uses the link named "branch".
     three = [("bakery", 0, 1, 20.0), ("house-1", 0, 1, 20.0), ("house-2", 0, 1, 20.0)]
     assert overshoot_of(rows(*three), contracts, (0,)) == pytest.approx(20.0 / 7.0 - 1.0)
     assert overshoot_of(rows(*three[:2]), contracts, (0,)) == 0.0

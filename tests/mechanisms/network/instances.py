@@ -96,8 +96,8 @@ def five(**rules: Any) -> dict[str, LinearContract]:
 
 
 def local_goods(**rules: Any) -> dict[str, LinearContract]:
-    """Return five agents of the linear mechanism. Three of them share a public good, and one of those three
-    wants little of it.
+    """Return a five-agent problem for the mechanism with linear constraints. Three agents share a public
+    good, and one of them has a low demand for it.
     """
     group = Group("g", ("a1", "a2", "a3"))
     floors = dict.fromkeys(FIVE, 0.01)

@@ -66,7 +66,8 @@ def test_relays_add_nothing_and_pass_sums_on(tmp_path):
     tables = played(load_scenario(path, ["mechanism.moves=1"]))
     added = played(load_scenario(path, ["mechanism.moves=1", CONVERGECAST]))
     assert without_depth(tables) == without_depth(added)
-    assert {r.depth for r in added.results.values()} == {4}  # two hops up the path a - r - b, and two back
+    # A sum takes four rounds: two hops along the path a - r - b, and two hops back.
+    assert {r.depth for r in added.results.values()} == {4}
 
 
 PUBLIC = """
@@ -247,7 +248,7 @@ def test_malformed_sums_are_not_accepted(told, src, good):
 
 
 def rounds_of(words, result):
-    """Run a dummy protocol that sends one of the given messages per round."""
+    """Run a dummy protocol that sends the messages in ``words`` in order, one per round."""
     heard = []
     for word in words:
         said = yield Say(to={"b": word}, kind="x", accepts_told=lambda told, src: type(told) is str)

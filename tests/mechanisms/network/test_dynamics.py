@@ -129,8 +129,8 @@ def test_fast_play_settles_on_random_networks(seed):
 
 
 def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_certified():
-    # Only one agent demands anything on link l. The thesis excludes this case (A4), and its allocation rule
-    # never fills the link.
+    # Only one agent has a positive demand on link l. Assumption A4 of the thesis excludes this case, in which
+    # the allocation rule never uses the link's full capacity.
     link, other = (
         LinkConstraint("l", 1.0, {"a": 1.0, "b": 1.0}),
         LinkConstraint("m", 1.0, {"b": 1.0, "c": 1.0}),
@@ -164,7 +164,9 @@ def test_no_certificate_is_ever_wrong(kind):
                 if claim.holds(step.gap, allowed):
                     certified += 1
                     assert off <= allowed
-    assert certified > 5 * 80  # the test is not vacuous: agents often claimed a proof of accuracy
+    # The loop checks an allocation only if the agent claims that it is accurate. Make sure that this happened
+    # often.
+    assert certified > 5 * 80
 
 
 def test_a_floor_above_the_optimum_is_never_certified():

@@ -42,7 +42,7 @@ def test_unicast_equilibria(kind, strong, scale):
     found = shares_of(contracts, tables)
     for i, c in contracts.items():
         assert found[i].allocation == pytest.approx(optimum.allocation[i], abs=1e-11)
-        if not strong:  # without refunds, the tax is the optimal amount times its marginal utility
+        if not strong:  # without refunds, tax = optimal amount * price of the agent's route
             x = optimum.allocation[i]
             paid = sum(link.coefficients[i] * optimum.prices[name] for name, link in c.links.items())
             assert found[i].tax == pytest.approx(x * paid, abs=1e-10)
@@ -81,8 +81,8 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
             now = payoff(c, own, rest)
             for name, link in c.links.items():
                 if ring(c.groups[name], link, i)[0] == i:
-                    # Skip an agent that is alone in its multicast group, because it has no next member to
-                    # quote a price for.
+                    # Each member of a multicast group announces a price for the next member. Skip an agent
+                    # that is alone in its group, because it has no such price to falsify.
                     continue
                 for factor in np.linspace(0.1, 3.0, 30):
                     quotes = {q: table[i] for q, table in own.items()}

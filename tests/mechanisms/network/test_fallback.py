@@ -84,7 +84,8 @@ def _halvings(found):
 
 @pytest.mark.parametrize("kind", ["corn", "five"])
 def test_a_step_that_never_settles_is_brought_home_by_the_fallback(monkeypatch, kind):
-    # Keep the price updates unstable: stop the agents from halving the excessive step size kappa = 1.9.
+    # The step size kappa = 1.9 makes the price updates unstable, so agents would normally halve it. Prevent
+    # that, so that the updates stay unstable.
     monkeypatch.setattr("vicinal.mechanisms.network.prices.row_price.PATIENCE", 10**9)
     contracts = getattr(instances, kind)()
     wild = Dynamics("fast", kappa=1.9)
@@ -142,9 +143,9 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                # For comparison, keep one price for each pair of agents that share a public good, instead of
-                # one price offset per agent. An agent uses pairwise prices if it is created with the price
-                # rule "padr".
+                # Agents that share a public good normally keep one price offset each. For comparison, make
+                # them keep one price per pair of agents. Creating an agent with the price update rule "padr"
+                # selects this.
                 takers[i] = taker(c, Dynamics("padr"))
                 takers[i].follow(Dynamics("fast"))
         late = 0

@@ -101,8 +101,9 @@ def test_a_constant_excess_does_not_shorten_the_step():
 
 
 def test_a_crowded_link_stops_when_only_rounding_error_is_left():
-    # The run must stop although rounding leaves some capacity unused. On this link, the value of just two
-    # ulps (units in the last place) of capacity exceeds 16 times any single agent's rounding error.
+    # The run must stop although rounding leaves some capacity unused. This link has so many users that even
+    # two ulps (units in the last place) of its capacity are worth more than 16 times the rounding error of
+    # any one agent.
     weights = np.random.default_rng(1).uniform(1, 2, 200)
     utilities = {i: {"family": "log", "w": w} for i, w in enumerate(weights.tolist())}
     loaded = from_python.load(nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear")

@@ -43,7 +43,9 @@ def in_lockstep(parts):
 
 
 def reason(parts):
-    """Return the reason why the agents cannot continue, asserting that all give it in the same round."""
+    """Return the reason why the agents cannot continue. Assert that all agents report this reason in the
+    same round.
+    """
     protocols, told = {i: network(part) for i, part in parts.items()}, {}
 
     def caught(i):
@@ -198,9 +200,8 @@ def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
 
 
 def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
-    ended = in_lockstep(
-        without(path_parts(tmp_path), ("e",))
-    )  # Only agent d sees e leave, and d does not use e's link.
+    # Agent e, a user of link "long", leaves. Only its neighbour d sees this, and d does not use that link.
+    ended = in_lockstep(without(path_parts(tmp_path), ("e",)))
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
     # Agents a and b now fill link "long" alone, to within the scenario's tolerance.
     assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)
@@ -284,7 +285,7 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
     made.append(Network(scenario.parts("test"), ledger.protocol, seed=1))
     net = made[0]
     net.run_until(lambda: min(agent.round for agent in net.agents.values()) > 20)
-    # When an agent loses its state, all agents restart from the initial prices, which give different shares.
+    # Make one agent lose its state. All agents then restart from the initial prices, so their shares change.
     net.kill("a2", 0.3, forget=True)
     net.run_until(lambda: ledger.over > 0, limit=60.0)
 

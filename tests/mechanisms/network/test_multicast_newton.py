@@ -206,8 +206,9 @@ GOOD = (4.0, (("a", ONE), ("b", TWO)))
         ((4.0, (("a", ONE), ("a", TWO))), False),  # one receiver twice
         ((4.0, (("a", ONE), (7, TWO))), False),
         ((4.0, (("a", ONE), ("b", TWO[:6]))), False),
-        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # a price sensitivity of 0
-        ((4.0, (("a", ONE), ("b", (*TWO[:4], 0.5, *TWO[5:])))), False),  # a clipping flag other than 0 or 1
+        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # an inverse curvature of 0
+        # The flag for a demand at its bound must be 0 or 1.
+        ((4.0, (("a", ONE), ("b", (*TWO[:4], 0.5, *TWO[5:])))), False),
         ((4.0, (("a", ONE), ("b", (TWO[0], 0.0, *TWO[2:])))), False),  # a coefficient of 0
         ((4.0, (("a", ONE), ("b", (*TWO[:2], -0.5, *TWO[3:])))), False),  # a negative price
         ((4.0, (("a", ONE), ("b", (*TWO[:6], math.nan)))), False),

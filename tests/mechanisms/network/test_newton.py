@@ -91,9 +91,9 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     first = path.move(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
-    # After a Newton step is rejected, the next one must be shorter. At first the solver shortens it by
-    # assuming that agents at a demand bound react more strongly to prices. After further rejections it
-    # doubles the Hessian, which halves the step.
+    # After a Newton step is rejected, the next one must be shorter. The solver first achieves this by raising
+    # its estimate of how strongly agents react to prices when their demand is at a bound. After further
+    # rejections the solver doubles the Hessian, which halves the step.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
     # A price that lowers the dual function is accepted, and the next step starts from it.
@@ -209,15 +209,18 @@ GOOD = (1.0, -2.0, 3.0, (("l", 1.0, 0.0), ("m", 0.0, -2.0)), False)
         (((1.0, 2.0), ()), True),
         (((1.0, 2.0), (("l", GOOD),)), True),
         (((1.0,), ()), False),  # a number is missing
-        (((1.0, 2), ()), False),  # An int is not accepted in place of a float.
+        # An int is not accepted in place of a float.
+        (((1.0, 2), ()), False),
         # The Hessian entries sent for link "n" must not refer to links whose names sort before "n".
         (((1.0, 2.0), (("n", GOOD),)), False),
         (((1.0, 2.0), (("l", GOOD[:3]),)), False),
-        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:])),)), False),  # a negative price
+        # An inequality constraint must not have a negative price.
+        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:])),)), False),
         # An equality constraint may have a negative price.
         (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),
         (((1.0, 2.0), (("l", (*GOOD[:4], 0.0)),)), False),
-        (((1.0, 2.0), (("l", (*GOOD[:3], (("l", -1.0, 0.0),), False)),)), False),  # Curvature is negative.
+        # A diagonal entry of the Hessian must not be negative.
+        (((1.0, 2.0), (("l", (*GOOD[:3], (("l", -1.0, 0.0),), False)),)), False),
         # The Hessian's diagonal entry for link "l" is missing.
         (((1.0, 2.0), (("l", (*GOOD[:3], (("m", 1.0, 0.0),), False)),)), False),
         (((1.0, 2.0), (("", GOOD),)), False),

@@ -16,9 +16,10 @@ from vicinal.mechanisms.network.prices.taker import GapContribution
 
 def test_a_step_comes_back_from_a_snapshot_with_the_claim_that_was_made():
     contract = copy.copy(instances.corn()["a1"])
-    contract.valuation = Log(7.0)  # The agent misreports its valuation.
-    # The agent's share is 0.5 after subtracting a tiny margin against rounding errors. Its term of the
-    # duality gap uses the share before that subtraction, hence 0.5000000000005.
+    # Make the agent misreport its valuation.
+    contract.valuation = Log(7.0)
+    # Agents shrink their shares slightly to guard against rounding errors, here from 0.5000000000005 to 0.5.
+    # An agent's contribution to the duality gap uses the share before it was shrunk.
     claim = GapContribution(contract.valuation, 2.0, 0.7, contract.highest, 0.5000000000005)
     step = CompletedStep(Share(0.5, 0.1), 0.6, {"corn": (0.6, 2.0, 1.0, 1.0, 0.3)}, 0.9, claim, 0.01, 1e-12)
     known = judged(step, 0.25, True)

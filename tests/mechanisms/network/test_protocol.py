@@ -82,7 +82,7 @@ def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
     assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare
 
 
-# The tolerance is unreachable, so all twelve steps run.
+# These settings give a run of exactly twelve iterations, because the tolerance is too small to be reached.
 TWELVE = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "mechanism.moves=2")
 STORM = {"loss": 0.2, "duplicate": 0.2, "delay": [0.001, 0.08]}
 

@@ -147,7 +147,8 @@ def test_linear_prices_that_start_too_high_creep_down():
     prices = [max(entry[1] for entry in step.tables["row"].values()) for step in steps]
     assert all(b <= a for a, b in itertools.pairwise(prices))
     assert 1.599 < prices[-1] < 1.7
-    # Convergence is slow, because the price falls in proportion to the square of the unused capacity.
+    # Convergence is slow, because each decrease of the price is proportional to the square of the unused
+    # capacity.
     assert max(distances(contracts, steps)[80:]) > 1e-2
 
 

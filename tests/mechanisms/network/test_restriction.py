@@ -98,7 +98,8 @@ def flow(narrow):
         # Link "narrow" is redundant, because link "wide" already limits agent a to 2.0 / 2 = 1.0.
         ("fast", 1.0, ["wide"]),
         ("fast", 0.999, ["narrow", "wide"]),
-        ("newton", 1.0, ["narrow", "wide"]),  # other agents know a's route, so the link must stay
+        # With Newton's method, other agents know agent a's route, so "narrow" cannot be dropped from it.
+        ("newton", 1.0, ["narrow", "wide"]),
     ],
 )
 def test_a_link_that_one_agent_is_left_on_is_dropped_if_it_cannot_bind_and_refused_otherwise(

@@ -128,7 +128,7 @@ def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
     )
     lied = ended.results
     assert {i: r.allocation for i, r in lied.items()} == {i: r.allocation for i, r in honest.items()}
-    # The settlement ignores an attempt to change the demand.
+    # Agent a2 tried to change its demand in the final exchange of messages. The change must be ignored.
     assert lied["a2"].quotes["corn"][0] == honest["a2"].quotes["corn"][0]
     assert lied["a2"].tax == pytest.approx(honest["a2"].tax + 0.25, abs=1e-9)
     assert all(lied[i].tax < honest[i].tax for i in lied if i != "a2")
@@ -149,8 +149,9 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
 
 
 def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
-    # With this loose tolerance, the allocation is accurate enough while some capacity is still unused. The
-    # agents must not stop yet, because they would pay a penalty for that capacity that is not refunded.
+    # The tolerance is so loose that the allocation meets it while some capacity is still unused. The agents
+    # must not stop at that point. They would pay a penalty for the unused capacity, and this penalty is not
+    # refunded.
     contracts, results, _ = played(
         "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
     )

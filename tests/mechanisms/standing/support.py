@@ -65,8 +65,8 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
     near = {i: tuple(j for j in config.neighbours[i] if j in inputs) for i in sorted(inputs)}
 
     def play(i):
-        # Lockstep needs at least one round. This empty one replaces the roll call, which counts the
-        # participants.
+        # The lockstep runner needs at least one round, so send an empty message. It takes the place of the
+        # roll call, the phase in which real members count the participants.
         yield Say()
         return (yield from bids[i].play(AgentConfig(i, "n", near[i], near[i], {}, {}, 0), roll))
 

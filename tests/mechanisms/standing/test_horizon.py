@@ -1,5 +1,6 @@
-"""Test agents that solve their convex programs again in every interval, over a rolling horizon. Energy is
-measured at the devices, so it reflects the guard time by which each increase of a power limit is delayed.
+"""Test agents that solve their convex programs again in every interval, over a rolling horizon. A device
+waits for a guard time before it applies a higher power limit. The tests measure energy at the devices, so
+the measurements include this delay.
 """
 
 import itertools

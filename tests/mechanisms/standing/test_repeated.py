@@ -129,8 +129,9 @@ def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     with start(network, {i: write(tmp_path / f"{i}.json", own) for i, own in inputs.items()}) as world:
         for _ in range(2):
             world.run(1)
-            # Compare the standing network's decision with a one-off run. That run uses the scenario's
-            # settings and inputs, but copies its random numbers from the network's members.
+            # Compare the network's latest decision with an ordinary single run of the scenario. That run
+            # keeps the scenario's settings and inputs, but uses the same random numbers as the network's
+            # members.
             rules, private = loaded.rules, {i: dict(own) for i, own in loaded.private.items()}
             first = configs[loaded.agents[0]]
             pairs = [

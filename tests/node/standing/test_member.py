@@ -1,4 +1,6 @@
-"""Test the decisions and schedules that the members of a standing network report to their owners."""
+"""Test the decisions and schedules that agents report to their owners in a standing network (one that
+decides on a new allocation in every interval).
+"""
 
 import math
 import random

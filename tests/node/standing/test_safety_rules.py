@@ -218,8 +218,8 @@ def all_clocks_are_set_back(street):
     for site in street.sites.values():
         site.skew = -70.0
         site.device.check_clock()
-    # Reset the recorded peak load, because the clocks disagreed while the loop above set them back one by
-    # one.
+    # The loop above set the clocks back one at a time, so they briefly disagreed. Discard any peak load that
+    # was recorded during that time.
     street.peak = street.load
     street.run(4)
 
