@@ -23,11 +23,12 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol.part import AgentId
 
-# The number of message exchanges between snapshots of the state, from which a restarted agent resumes.
+# An agent saves a snapshot of its state after this many message exchanges, so that it can resume after a
+# restart.
 SNAPSHOT = 64
 
-# A report that agents disagree about a sum of bids: (round, kind, first agent, second agent). Of several
-# reports, the smallest tuple is kept. The kinds are:
+# An alarm reports that two agents disagree about a sum of bids. It is a tuple (round, kind, first agent,
+# second agent). If there are several alarms, the one that sorts first is kept. The kinds are:
 # FALSE: the first agent sent the second a sum that differs from the sender's own copy.
 # ALTERED: the first agent forwarded a sum other than the one that the second claims to have sent. One of the
 # two altered the sum.
@@ -40,7 +41,8 @@ Snapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]
 
 
 class Schedule:
-    """The timetable of the bidding rounds, in steps. In one step, messages travel one hop along the tree.
+    """The timetable of the bidding rounds. Time is counted in steps, where a step is one message exchange
+    between neighbours in the spanning tree.
 
     Args:
         rounds: the number of bidding rounds.
@@ -55,8 +57,9 @@ class Schedule:
     def __init__(self, rounds: int, lag: int, depth: int, patient: int = 0, *, last: bool = True) -> None:
         self.rounds, self.lag, self.depth, self._last = rounds, lag, depth, last
         self._back = 2 * depth
-        # The number of message steps allotted to `lag` overlapping bidding rounds. It covers a trip up and
-        # down the tree, and is at least `lag` because only one round may start per step.
+        # The number of message exchanges within which `lag` overlapping bidding rounds start. It must be long
+        # enough for a message to travel up and down the tree. It must also be at least `lag`, because only
+        # one bidding round may start per exchange.
         self._there_and_back = max(self._back, lag)
         self._patient = min(patient, rounds - 1)
         self._patience = self._patient * self._back
@@ -71,7 +74,9 @@ class Schedule:
         return self._patience + later * self._there_and_back // self.lag
 
     def _started(self, step: int) -> int:
-        """Return the latest bidding round that has started by this message step, or -1 if none has."""
+        """Return the latest bidding round that has started by time ``step``, or -1 if none has. Time is
+        counted in message exchanges.
+        """
         if step < self._patience:
             return step // self._back if step >= 0 else -1
         later = ((step - self._patience + 1) * self.lag - 1) // self._there_and_back
@@ -107,7 +112,9 @@ class WaveParticipant(Protocol):
         """
 
     def join(self, parts: Sequence[Sum]) -> Sum:
-        """Combine this agent's contribution and those of its children, given in that order."""
+        """Combine partial sums into one. ``parts`` holds this agent's own contribution, followed by those
+        of its children in the tree.
+        """
 
     def whole(self, part: Sum) -> Sum:
         """Convert the values collected at the tree's root to the total that all agents receive. The total
@@ -123,7 +130,7 @@ class WaveParticipant(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class WaveTotals:
-    """The result of all aggregations. It is the same at every agent if all are honest.
+    """The sums of the bids in all bidding rounds. If all agents are honest, they all hold the same sums.
 
     Attributes:
         totals: the total of every round.
@@ -225,8 +232,8 @@ def waves(
             newest = schedule.settled(step)
             if theirs != mark and j not in parted:
                 parted.add(j)
-                # This neighbour's hash of the bid totals differs from ours. Our totals came from our parent
-                # in the tree, so a mismatch with the parent means that the parent sent false totals.
+                # This neighbour's hash of the bid totals differs from ours. If the neighbour is our parent in
+                # the tree, it sent us false totals, because our totals came from it.
                 if j == tree.parent:
                     alarm = _first(alarm, (newest, FALSE, j, me))
                 else:

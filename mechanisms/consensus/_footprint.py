@@ -20,7 +20,7 @@ _DOUBLE = 9  # bytes in MessagePack
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Return the problem size, including the values that will be generated at random."""
+    """Return ``size``, updated with the number of input values if those will be generated at random."""
     if not isinstance(spec.environment.values, Uniform):
         return size
     return replace(size, numbers=size.agents * math.prod(spec.environment.shape or ()))

@@ -138,8 +138,8 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
 
 
 def robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]:
-    """Return the graph robustness (2f + 1) needed to tolerate ``f`` Byzantine agents. Also return the result
-    of ``find_cut``, which searches for a cut that proves the graph less robust.
+    """Test whether the graph is robust enough to tolerate ``f`` Byzantine agents. Return the required
+    robustness, 2f + 1, and the result of ``find_cut``, which searches for a counterexample.
     """
     need = 2 * f + 1
     return need, find_cut({agent: sorted(graph.successors(agent)) for agent in graph}, need)
@@ -266,8 +266,8 @@ class PrivateValues(Environment):
         sections = {"environment": {"kind": self.kind, "values": values}}
         if spec.environment.weights:
             sections["environment"]["weights"] = spec.environment.weights
-        # Do not write out the default tolerance. It is relative, but a tolerance written in a scenario is
-        # read as absolute.
+        # Omit the default tolerance from the written scenario. The default is a relative tolerance, but an
+        # explicit value would be read back as an absolute one.
         if environment._has_relative_tolerance(spec):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
         return sections

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 PARTS = 8
 # The consensus algorithms whose estimates are convex combinations of the inputs in every round.
 CONVEX = ("ratio", "metropolis", "trimmed")
-# The tolerance for an estimate outside the range of the inputs, relative to the largest input.
+# How far rounding may push an estimate outside the range of the inputs, as a fraction of the largest input.
 ROUNDING = 1e-12
 
 
@@ -143,8 +143,8 @@ def _tolerance(rules: Rules, low: float, high: float) -> float:
     tolerance = float(rules["stopping"]["tolerance"])
     if not rules["stopping"].get("relative"):
         return tolerance
-    # Allow for three roundings at the magnitude of the inputs: one in the agent's estimate and two in the
-    # centrally computed mean.
+    # Allow for three floating-point rounding errors: one in the agent's estimate and two in the centrally
+    # computed mean. Each is proportional to the magnitude of the inputs.
     return tolerance * (high - low) + 2.0 * math.ulp(max(abs(low), abs(high)))
 
 

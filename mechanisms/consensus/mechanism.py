@@ -90,8 +90,8 @@ class Consensus(Mechanism):
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:
-        """Return True to allow runs without measurements: an exact algorithm may finish without recording
-        any.
+        """Return whether a run may finish without recording measurements. This is always true, because the
+        exact consensus algorithms may record none.
         """
         return True
 

@@ -23,7 +23,7 @@ def _values(value: Any) -> str:
 def _array(value: Any) -> Any:
     """Validate a number or a rectangular array, and return it as a float or nested tuples."""
     if isinstance(value, list | tuple) and set(map(type, value)) == {float}:
-        return tuple(value)  # `draw_values` later rejects non-finite numbers, and reports their index
+        return tuple(value)  # `draw_values` later rejects any non-finite entry and reports its index
     if not isinstance(value, list | tuple) or not value or not isinstance(value[0], list | tuple):
         return _per_good(value)
     rows = tuple(map(_array, value))

@@ -167,7 +167,8 @@ def balance(part: AgentConfig, say: Say) -> str | None:
 
 
 def _unwrap(part: AgentConfig, say: Say) -> Say | None:
-    """Return the consensus message inside the wrapper that agents add in order to bypass unresponsive edges.
+    """Extract the consensus message from its wrapper. Agents add the wrapper when they are allowed to
+    bypass unresponsive edges.
 
     Return None unless the message belongs to a scalar protocol that runs on the whole graph.
     """

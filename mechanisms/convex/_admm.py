@@ -49,7 +49,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
         )
         allowed = task.tolerance * state.turnover
-        # Tighten the tolerance if the excess load is small, so that its relative error stays small too.
+        # With soft limits, the search minimises the excess load. If that excess is small, tighten the
+        # tolerance so that the excess still has a small relative error.
         if task.soft:
             allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
@@ -139,8 +140,8 @@ class _Splitting:
         program, self.penalty = self.task.program, penalty
         square = program.P + penalty * self.member.sum() * program.U.T @ program.U
         self.minimise = prepare(program, square / self.units.money)
-        # Anderson acceleration extrapolates from these past iterations. Each entry holds the updated
-        # ``self.state``, the residual and the updated ``self.total``.
+        # Anderson acceleration extrapolates from these past iterations. Each entry holds three things from
+        # one iteration: the new ``self.state``, the residual and the new ``self.total``.
         self.history: list[Array] = []
 
     def _scaled_price(self) -> Array:
@@ -212,8 +213,8 @@ class _Splitting:
         scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
         dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
         factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
-        # The penalty may move far from its initial value, because a large fixed load makes that value far too
-        # small.
+        # Allow the ADMM penalty to move many orders of magnitude from its initial value. This is needed
+        # because the initial value is far too small if some agent has a large fixed load.
         if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e12:
             return False
         self.state = self.state + self.weights * new * (1 / factor - 1)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def fits(config: AgentConfig) -> bool:
-    """Return True, because ``block`` supports every configuration."""
+    """Return whether the function ``block`` can run this agent together with others. This is always true."""
     return True
 
 
@@ -27,7 +27,9 @@ def longest(config: AgentConfig, agents: int) -> None:
 
 
 def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
-    """Step the agents together. During the price search, skip the agents that only wait in a round."""
+    """Run all the given agents in one generator. During the price search, an agent is not run in rounds in
+    which it would only wait.
+    """
     hears = {i: config.in_neighbours for i, config in configs.items()}
     joined = yield from one_by_one({i: _join(config) for i, config in configs.items()}, hears)
     closed = all(j in configs for neighbours in hears.values() for j in neighbours)

@@ -60,12 +60,13 @@ class PrivateVariables(Variables):
         self.program = program
         self.free = np.zeros(len(program.q) + len(program.b))
         self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
-        # Bounds on single variables are eliminated from the Newton system, which only adds terms to its
-        # diagonal. All other inequalities keep their own rows, because eliminating them would lose half of
-        # the significant digits.
+        # Eliminate the bounds on single variables from the Newton system. This elimination only adds terms to
+        # the system's diagonal. All other inequalities keep their own rows, because eliminating them would
+        # lose half of the significant digits.
         self._bound = (program.G != 0).sum(1) <= 1
         self._general = ~self._bound
-        # For each bound, the index of its variable and its coefficient.
+        # For each single-variable bound, store which variable it constrains and the coefficient of that
+        # variable.
         bounds = program.G[self._bound]
         self._variable = (bounds != 0) @ np.arange(len(program.q))
         self._factor = bounds.sum(1)
@@ -78,7 +79,9 @@ class PrivateVariables(Variables):
         return self.free[: len(self.program.q)]
 
     def _sum_by_variable(self, values: Array) -> Array:
-        """Multiply one value per bound by the bound's coefficient, and sum the products for each variable."""
+        """Multiply ``values`` by the transposed matrix of the single-variable bounds. ``values`` has one
+        entry per bound, and the result has one per variable.
+        """
         return np.bincount(self._variable, values * self._factor, len(self.program.q))
 
     def linearise(self, price: Array) -> None:
@@ -144,8 +147,8 @@ class SharedVariables(Variables):
         return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
 
     def _fold(self, values: Array, sign: float = -1.0) -> Array:
-        """Reduce ``values`` to one entry per bound. A soft bound, which may be exceeded, starts with two
-        entries: one for its slack and one for its excess.
+        """Reduce ``values`` to one entry per bound. If bounds are soft (they may be exceeded), ``values``
+        has two entries per bound: one for the slack and one for the excess.
 
         The result is the first half (slacks) plus ``sign`` times the second half (excesses). With hard
         bounds, ``values`` is returned unchanged.
@@ -173,8 +176,8 @@ class SharedVariables(Variables):
         return self._gather(self._below + pull) + self._equal if residuals else self._gather(pull)
 
     def _gather(self, pull: Array) -> Array:
-        """Convert the residuals of the bounds into the equivalent change of load on each limit in each
-        period.
+        """Convert the residuals of the upper and lower bounds into equivalent load changes, one per shared
+        limit and period.
         """
         return np.asarray(self.slope * self._sum_by_row(self._sign * self._ratio * pull))
 

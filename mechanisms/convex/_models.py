@@ -33,8 +33,9 @@ def program(use: Any, cost: Any = 0.0, constraints: Iterable[Any] = ()) -> dict[
         raise ValueError(
             f"the use is {use!r}; it must be an affine cvxpy expression with one entry per period"
         )
-    # Add a plain variable equal to ``use``, so that the agent's use can be located in the compiled matrices.
-    # The model's own variables may not appear there: cvxpy replaces any that have attributes such as nonneg.
+    # Add an auxiliary variable that is constrained to equal ``use``, so that the agent's resource use can be
+    # found in the compiled matrices. The model's own variables cannot serve this purpose, because cvxpy
+    # replaces variables that have attributes such as nonneg.
     alias = cvxpy.Variable(use.size)
     problem = cvxpy.Problem(cvxpy.Minimize(cost), [*constraints, alias == use])
     if problem.is_mixed_integer():

@@ -25,11 +25,11 @@ _MAX_STEPS = 80
 # solved for the smallest violation of its limits.
 _FINE_GAP = 1e-9
 # Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
-# _DIVERGED. The flag ``task.suspicious`` selects the lower threshold _SUSPICIOUS.
+# _DIVERGED. If ``task.suspicious`` is set, it gives up earlier, at _SUSPICIOUS.
 _SUSPICIOUS, _DIVERGED = 1e5, 1e15
-# The barrier term of a shared limit is weighted by this factor times the number of agents under that limit.
-# Without the weight, the agents' private constraints dominate the shared ones, and the number of iterations
-# grows with the number of agents.
+# Each shared limit's barrier term gets a weight: this factor times the number of agents subject to the limit.
+# Without that weight, the agents' private constraints would dominate the shared ones, and the number of
+# iterations would grow with the number of agents.
 _MEMBER_WEIGHT = 0.15
 
 
@@ -79,11 +79,11 @@ class _InteriorPoint:
         )
         self.inequalities = max(inequalities + float(self.rows.weight.sum()), 1)
         self.pairs = np.nonzero(np.triu(overlap))
-        # These are the periods in which the agent's use depends on its variables.
+        # Find the periods in which the agent's resource use depends on its decision variables.
         self.active = np.flatnonzero(program.U.any(1))
         self.active_use = program.U[self.active]
-        # The right-hand sides of the agent's Newton system. The first column holds the residuals, and there
-        # is one more column for each period in ``self.active``.
+        # The right-hand sides of the agent's Newton system, one per column. Column 0 holds the residuals.
+        # Each further column belongs to one period in ``self.active``.
         self.sides = np.zeros((len(self.own.matrix), 1 + len(self.active)))
         self.sides[: len(program.q), 1:] = self.active_use.T
         self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
@@ -199,14 +199,15 @@ class _InteriorPoint:
         length = 1 / max(1.0, inverse, rows.inverse_length(shared))
         linear, square = terms + rows.product_terms(shared)
         ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
-        # Keep the target for the complementarity gap above a minimum, but only once the iterate is feasible.
-        # Doing so earlier would stall problems whose feasible set has no interior.
+        # Once the iterate is feasible, put a lower bound on the target for the complementarity gap. Applying
+        # that bound earlier would stall the method on problems whose feasible set has no interior.
         floor = 0.1 * min(self.tolerance, _FINE_GAP) * self.turnover * self.feasible
         centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
 
         candidates = []
         own_target, shared_target = centre - own.s * own.m, centre * rows.weight - rows.s * rows.m
-        # Try the second-order correction twice: at full size, and scaled by the predictor's step length.
+        # Compute two candidate directions. One applies the full second-order correction, and the other scales
+        # that correction by the predictor's step length.
         for weight in (1.0, length):
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)

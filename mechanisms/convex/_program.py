@@ -91,8 +91,8 @@ class Program:
         if self.cones:  # all constraint rows of one cone must be scaled by the same factor
             entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
         unit, fitted = np.ones(n + 1), entries > 0
-        # Fit the scale factors twice. The second fit ignores coefficients that are tiny within their
-        # constraint.
+        # Fit the scale factors twice. The second fit ignores any coefficient that is tiny compared with the
+        # others in the same constraint.
         for _ in range(2):
             pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
             mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]

@@ -16,8 +16,8 @@ from vicinal.node.consensus._waves import Reply, Wave
 FEASIBLE = 1e-9
 # If the actual loads are below this fraction of their estimated magnitude, the problem is rescaled.
 OVERSIZED = 1e-2
-# Tolerances are relative to the turnover (costs plus payments), which may be 0. To keep them positive, the
-# turnover counts as at least this fraction of the smallest cost scale of any agent.
+# Tolerances are relative to the turnover (costs plus payments), which may be 0. To keep the tolerances
+# positive, the turnover has a lower bound: this fraction of the smallest cost scale among the agents.
 LEAST_TURNOVER = 1e-3
 
 
@@ -142,8 +142,8 @@ class Units:
 
 
 Search = Generator[Wave, Reply, Solution]
-# The type of a price search algorithm. The generator yields a Wave to request a sum over all agents, and a
-# Solution after each iteration.
+# The signature of a price search algorithm. It is a generator that yields a ``Wave`` object whenever it needs
+# a sum over all agents, and a ``Solution`` after each iteration.
 Rule = Callable[[Task], Generator[Wave | Solution, Any, None]]
 
 
@@ -159,7 +159,9 @@ def measure_units(task: Task) -> tuple[list[Array], list[float]]:
 
 
 def derive_units(sums: list[Array], maxima: list[float], limits: Limits) -> Units:
-    """Return the common scales of load and money, given ``measure_units`` aggregated over all agents."""
+    """Return the scales of load and money that all agents use. ``sums`` and ``maxima`` combine the results
+    of ``measure_units`` from all agents.
+    """
     size, (cost, variables) = sums
     return Units(
         np.where(size > 0, size, largest(size) or 1.0)[:, None],
@@ -179,8 +181,8 @@ def agree_on_units(task: Task, *extra: Array) -> Generator[Wave, Reply, tuple[Un
 
 
 def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
-    """Return upper bounds on the units of an agent's variables. They are used to rescale a program whose
-    actual loads are far smaller than estimated.
+    """Return upper bounds on the scale factors of an agent's variables. The bounds are used to rescale the
+    program if the actual loads are far smaller than estimated.
 
     The bounds shrink the magnitude of the agent's use to ``used``, the actual total load.
     """
@@ -190,7 +192,7 @@ def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
 
 def clear(rule: Rule, task: Task) -> Search:
     """Find this agent's optimal schedule and the prices of the shared limits. If the limits cannot be met,
-    find the least possible excess over them and the multipliers that prove it minimal.
+    minimise their violation instead, and return Lagrange multipliers that prove the violation minimal.
     """
     first = yield from _search(rule, replace(task, suspicious=True))
     if first.status == "optimal" or (task.max_steps is not None and first.steps >= task.max_steps):

@@ -24,7 +24,7 @@ _FEW = 10
 
 
 def _sample_device(rng: random.Random, periods: int) -> dict[str, Any]:
-    """Return a device that can meet its needs with a power of at most 1 in every period."""
+    """Return a random device that never has to draw more than 1 unit of power in a period."""
     need = rng.uniform(0.3, 0.9)
     devices: list[dict[str, Any]] = [
         {"device": "vehicle", "energy": need * periods, "power": 3.0, "quadratic": 0.02},
@@ -61,7 +61,9 @@ def _sample(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
 
 
 def _check(configs: Mapping[str, AgentConfig], results: Mapping[str, Any], records: Records) -> Iterator[str]:
-    """Yield a message for each failed check, and for a search that stalls before its limit on steps."""
+    """Yield an error message for each failed check. It is also an error if the price search stalls before
+    it reaches its iteration limit.
+    """
     agent, first = next(iter(results.items()))
     if first.agents != len(configs):
         yield f"N = {first.agents}, expected {len(configs)}"

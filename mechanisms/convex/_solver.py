@@ -1,4 +1,6 @@
-"""Solve normalised programs with Clarabel, whose results do not depend on earlier solves."""
+"""Solve normalised convex programs with the Clarabel solver. A result does not depend on which programs
+were solved before.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Minimum(NamedTuple):
-    """The solver's last point and its status."""
+    """The result of one solver call: the last iterate and the solver's status."""
 
     z: Array
     status: str

@@ -41,8 +41,8 @@ class HorizonAdapter(StandingAdapter):
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         section["agents"] = {}
-        # Scenario validation does not accept time series that have a start time, so replace them with
-        # placeholder numbers. ``check_public`` reads the original series from the network file.
+        # Scenario validation rejects a time series with a start time, so replace each such series with a
+        # placeholder number. ``check_public`` reads the original series from the network file.
         limits = section.get("limits")
         for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
             for key in ("tariff", *_BOUNDS):
@@ -69,7 +69,9 @@ class HorizonAdapter(StandingAdapter):
         }
 
     def _check_limits(self) -> None:
-        """Check that a member cannot violate any limit by drawing less than its share."""
+        """Check that the shared limits are constant upper bounds with non-negative coefficients. A member
+        that draws less than its share then cannot violate any of them.
+        """
         for name, limit in self.network.written["limits"].items():
             key = key_path(("environment", "limits", name))
             if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict):
@@ -122,8 +124,9 @@ class HorizonAdapter(StandingAdapter):
     def _read_device(
         self, member: str, given: Mapping[str, Any], tariff: Any, *, timed: bool
     ) -> dict[str, Any]:
-        """Validate a device. If ``timed`` is true, do not check that it can meet its energy or temperature
-        targets, because each decision works out what is still achievable.
+        """Validate a device. If ``timed`` is true, skip the check that the device can meet its energy or
+        temperature targets. In that case, each decision of the network computes which targets are still
+        achievable.
         """
         profiles = {key: given[key] for key in _PROFILES if isinstance(given.get(key), dict)}
         start = max((profile["start"] for profile in profiles.values()), default=0.0)

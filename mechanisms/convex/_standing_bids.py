@@ -1,5 +1,6 @@
-"""One member's part in a single decision of the clearing mechanism in a standing network. The network may
-define fallback shares, which are the amounts that members may use without a decision.
+"""Compute one member's schedule when a standing (long-running) network makes a decision with the clearing
+mechanism. The network may define fallback shares, which are the amounts that members may use without a
+decision.
 """
 
 from __future__ import annotations
@@ -59,8 +60,9 @@ class ScheduleBid(RepeatedBid):
 
 
 class FirstPeriodBid(Bid):
-    """One member's part in a decision that schedules all periods of the horizon within the sum of the
-    participants' fallback shares. The power scheduled for the first period becomes the member's limit.
+    """One member's computation in a decision that reallocates the participants' fallback shares (the power
+    that each may use without a decision). The decision schedules all periods of the horizon within the sum
+    of those shares. The power scheduled for the first period becomes the member's limit.
 
     If the horizon is infeasible, the first period is rationed without payments.
     """
@@ -123,8 +125,9 @@ class FirstPeriodBid(Bid):
         return Verdict(tuple(text for text, found in faults.items() if found), figures)
 
     def _ration(self, roll: RollCall) -> float:
-        """Return this member's power under rationing: its demand up to its fallback share, plus a
-        proportional part of the fallback shares that other members leave unused.
+        """Return the power that this member gets when power is rationed. Each member first gets its
+        demand, up to its guaranteed (fallback) share. Unused shares are then divided in proportion to the
+        members' unmet demands.
         """
         kept, extra = np.reshape(roll.totals.sums, (2, -1))
         return float(self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0)))
@@ -141,8 +144,8 @@ class FirstPeriodBid(Bid):
         return power * self._fit(load, pool), price
 
     def _fit(self, load: Array, room: Array) -> float:
-        """Return the largest factor, at most 1, by which ``load`` can be multiplied without exceeding
-        ``room`` on any limit that applies to this member.
+        """Return the factor, at most 1, that scales ``load`` down to fit the available capacity ``room``.
+        Only the shared limits that apply to this member are considered.
         """
         over = (self._weights > 0.0) & (load > room)
         return float((room[over] / load[over]).min(initial=1.0))

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Vector
 
 _IDLE = {"device": "load", "power": 0.0}
-# After an outage, a device's state is estimated from its recorded power limits in at most this many past
-# intervals.
+# After an outage, a device's state is estimated from its recorded power limits. The estimate looks back at
+# most this many intervals.
 _LONGEST_GAP = 10_000
 # Interior-point methods need a feasible set with an interior, so a device's constraints leave this fraction
 # of its power free to vary.
@@ -86,7 +86,8 @@ def plan_device(
         return _plan_heat_pump(own, horizon, grants, memory)
     if kind == "load" and grants is not None:
         # A higher limit takes effect only after a delay (the guard time). A fixed load cannot wait, so it
-        # requests each increase one period early. Requests are rounded up to the rounding unit of shares.
+        # requests each increase one period early. Shares are granted in multiples of a rounding unit, so each
+        # request is rounded up to such a multiple.
         longer = replace(horizon, periods=horizon.periods + 1)
         power = series(longer.sample(own["device"]["power"]), longer.periods)
         power = np.maximum(power[:-1], power[1:])
@@ -98,8 +99,8 @@ def plan_device(
 def _recall(
     own: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
 ) -> tuple[float, Horizon, dict[str, Any]]:
-    """Return the newest known value of the device's state variable ``key``, the intervals that have passed
-    since then, and a partly filled record to save for the next decision.
+    """Look up the newest known value of the device's state variable ``key``. Return that value, the
+    intervals that have passed since it was valid, and the start of a record to save for the next decision.
 
     The value saved in ``memory`` is used unless the owner has reported a different state since then.
     """
@@ -109,7 +110,8 @@ def _recall(
     elif "measured" in own["times"]:
         state, elapsed = own["device"][key], math.floor(-horizon.locate(own["times"]["measured"]))
     else:
-        # One interval passes, because a decision is made in the interval before the one it applies to.
+        # Assume that the state is one interval old, because each decision is made one interval before it
+        # takes effect.
         state, elapsed = own["device"][key], 1
     elapsed = min(max(elapsed, 0), _LONGEST_GAP)
     past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
@@ -143,8 +145,9 @@ def _plan_vehicle(
     # If the vehicle departs after the horizon ends, plan only part of the energy, in proportion to the part
     # of its stay that lies within the horizon.
     due = energy * (planned / stay)
-    # Request a little extra power, because shares are rounded down. The vehicle loses up to one rounding unit
-    # during the period, and again at the start of the next, while a higher limit is still delayed.
+    # Request a little extra power, because granted power limits are rounded down. Rounding costs the vehicle
+    # up to one rounding unit during the period itself. It costs the same again at the start of the next
+    # period, because the old limit still applies until an increase takes effect.
     reserve = 0.0 if grants is None else (1 + delay) * max(grants.steps)
     need, use = due / gain + planned * reserve, np.eye(periods, planned, -arrive)
     if need >= (planned - (0.0 if grants is None else _LEEWAY)) * power - lost:
@@ -171,7 +174,7 @@ def _model_delayed_charging(
     n, top = use.shape[1], min(power, 2 * need / (1 - delay))
     skipped = int(
         before <= _LEEWAY * top
-    )  # the first guard time has no variable if no power is allowed in it
+    )  # the power during the first delay needs no variable if the previous limit forces it to about 0
     limit, guarded = np.split(np.eye(2 * n - skipped), [n])
     previous = (np.eye(n, k=-1) @ limit)[skipped:]
     rows = np.vstack([limit, guarded - previous, guarded - limit[skipped:], -guarded, -limit[:skipped]])

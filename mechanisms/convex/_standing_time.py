@@ -15,12 +15,15 @@ from vicinal.interface._standing import check_keys
 from vicinal.interface.errors import invalid, shown
 
 TIME = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
-# The range of accepted Unix times. Smaller numbers count periods, and larger ones are probably milliseconds.
+# The range of accepted Unix times, in seconds. A smaller number is read as a period index. A larger number is
+# probably a time in milliseconds.
 _UNIX_TIMES = (1e9, 1e10)
 
 
 def is_period(value: Any) -> bool:
-    """Return whether a value counts periods from the start of the horizon, rather than being a time."""
+    """Return whether a value is a period index, counted from the start of the horizon, and not an absolute
+    time.
+    """
     return type(value) in (int, float) and value < _UNIX_TIMES[0]
 
 

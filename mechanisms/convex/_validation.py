@@ -21,7 +21,9 @@ _ROUNDING = 1e-12
 
 
 class Table:
-    """A TOML table of the scenario under validation, with its dotted path and the scenario's time periods."""
+    """One TOML table of a scenario that is being validated. It also stores the table's dotted key path,
+    and the number and length of the scenario's periods.
+    """
 
     def __init__(self, key: str, values: Mapping[str, Any], periods: int, hours: float) -> None:
         self.key, self.values, self.periods, self.hours = key, values, periods, hours

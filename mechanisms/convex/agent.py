@@ -1,4 +1,5 @@
-"""The protocol of convex agents: build a spanning tree, search for prices, and compute the payments.
+"""The protocol of an agent in the ``clearing`` mechanism: build a spanning tree, search for prices, and
+compute the payments.
 
 Payments follow the anchored contract of the summary mechanism.
 """
@@ -71,7 +72,9 @@ class ClearingResult(AgentResult):
 
 
 def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
-    """Run one agent. After a restart, the driver restores it by replaying its log of messages."""
+    """Run one agent of the clearing mechanism. The agent takes no snapshots, so after a restart its logged
+    messages are replayed to restore its state.
+    """
     tree, task = yield from _join(config, strategy)
     return (yield from _play(config, tree, task))
 
@@ -79,7 +82,9 @@ def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None
 def _join(
     config: AgentConfig, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, tuple[ConvergecastResult, Task]]:
-    """Build the agent's program and the spanning tree, and count the members of each limit."""
+    """Build the agent's convex program and the spanning tree, and count the agents that are subject to
+    each shared limit.
+    """
     with _reproducible():
         task = Task.from_input(config.rules, config.private)
     task = replace(task, program=task.program.scale_cost(claim_factor(strategy)))
@@ -190,7 +195,8 @@ class _PriceSearch:
             self._record["residual"] = float(error)
 
     def advance(self, reply: Any) -> Wave | None:
-        """Return the agent's next contribution to a sum, or None if the search has ended.
+        """Run the price search until it needs another sum over all agents, and return this agent's term of
+        that sum. Return None if the search has ended.
 
         ``reply`` is the previous sum or its FloatingPointError. Call this inside ``_reproducible``.
         """
@@ -237,8 +243,9 @@ def _search(
 def _settle(
     agent: str, tree: ConvergecastResult, task: Task, solution: Solution, use: Array
 ) -> Generator[Say, Heard, tuple[float, int]]:
-    """Compute this agent's tax by exchanging the equilibrium messages of the summary mechanism
-    (``AnchoredContract``). Return the tax and the number of rounds taken.
+    """Compute this agent's tax with the tax rule of the ``summary`` mechanism (``AnchoredContract``). To
+    do so, the agents exchange that mechanism's equilibrium messages. Return the tax and the number of
+    rounds taken.
 
     In each period, every equality limit and every bound of the other limits counts as one good. Rights are
     measured from the endowment, and unused capacity goes to a limit's members in equal parts.
@@ -259,8 +266,8 @@ def _settle(
     for start in range(0, len(row), batch):
         goods = slice(start, start + batch)
         weight = np.full(len(row[goods]), 1 / tree.agents)
-        # ``AnchoredContract`` expects a utility function and a parameter object, but reads only these
-        # attributes to compute the tax. One stub therefore serves as both.
+        # ``AnchoredContract`` expects a utility function and a parameter object. To compute the tax it reads
+        # only the attributes below, so one stub can stand in for both.
         terms: Any = SimpleNamespace(
             goods=len(weight),
             weight=weight,

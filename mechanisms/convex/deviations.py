@@ -23,8 +23,8 @@ class ClearingDeviations(DeviationModel):
     strategies: ClassVar[Mapping[str, type[Any]]] = {"overstate": Overstate}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each agent's payoff function for deviating while prices stay at their final values. The
-        payoffs omit the quadratic penalties in the tax, so they are upper bounds.
+        """Return each agent's payoff as a function of its deviation, with prices fixed at their final
+        values. These payoffs are upper bounds, because they omit the quadratic penalties in the tax.
         """
         from vicinal.mechanisms.convex._planner import Planner
         from vicinal.runner.errors import UserError

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
-# The maximum number of prices (limits times periods) for the "newton" search, in which one agent solves a
-# dense linear system of that size.
+# The maximum number of prices for the "newton" search. There is one price per shared limit and period, and
+# one agent must solve a dense linear system with one unknown per price.
 _NEWTON_ROWS = 2000
 
 

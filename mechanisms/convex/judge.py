@@ -62,8 +62,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     """Return the outcome of a finished run, with its cost, constraint violation and regret."""
     outcome, results = _Outcome(run.game, run.results), run.results
     planner, status = outcome.planner, outcome.first["status"]
-    # Count the search as stalled if any agent did not accept the solution, even if the root of the spanning
-    # tree did.
+    # The root of the spanning tree may accept a solution that another agent rejects. Count the search as
+    # stalled unless all agents accepted the solution.
     if not all(result["satisfied"] for result in results.values()):
         status = "stalled"
     numbers = {

@@ -37,7 +37,8 @@ def add_trembles(gamma: Array, weights: Array) -> Array:
 
 
 def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
-    """Yield the assumptions to try about which types take unexpected actions.
+    """Yield candidate assumptions about which of a player's types would take an action that is never
+    played in equilibrium.
 
     Each assumption gives every type a weight: its relative probability of taking such an action. The weights
     determine what the other players infer from the action.
@@ -50,8 +51,9 @@ def list_weights(types: Sequence[int]) -> Iterator[list[Array]]:
             for k in types
         ]
         yield [np.array(own).T for own in zip(*itertools.product(*options), strict=True)]
-    # Finally, try many closely spaced beliefs about who takes an unexpected action, for one player at a time.
-    # If future payoffs change steeply with the belief, only a narrow range of beliefs deters that action.
+    # Finally, take one player at a time and try a fine grid of beliefs about which of its types takes an
+    # unexpected action. A fine grid is needed if future payoffs change steeply with the belief, because then
+    # only a narrow range of beliefs deters the action.
     for player, k in enumerate(types):
         for suspect in range(k):
             weights = [np.zeros((other, _FINE.size)) for other in types]

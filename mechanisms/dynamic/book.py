@@ -24,7 +24,8 @@ MOST_BYTES = 900_000
 # A belief within this distance of a grid point counts as that point.
 ON = 1e-9
 
-Beliefs = tuple[tuple[float, ...], ...]  # One probability distribution over types per agent.
+# For each agent, a probability distribution over its types.
+Beliefs = tuple[tuple[float, ...], ...]
 # For each player, the extra beliefs at which the game is solved, in addition to the evenly spaced grid
 # points.
 More = tuple[tuple[float, ...], ...]
@@ -61,7 +62,7 @@ class SolverSettings:
         return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
 
     def scale(self, game: TypedGame) -> float:
-        """Return the reward size that the solver's tolerances are relative to.
+        """Return the reference magnitude of rewards. The solver's tolerances are fractions of this value.
 
         This is the game's largest absolute reward, raised to at least 1 unless ``relative`` is set.
         """

@@ -31,8 +31,8 @@ EDGE = 1e-9
 # solver scans these values to bracket the probabilities at which both actions pay the same.
 NODES = np.concatenate([[EDGE], np.arange(1, 32) / 32.0, [1.0 - EDGE]])
 # Settings for Newton's method, which solves for mixed strategies with several unknown probabilities. STEPS is
-# the iteration limit. STARTS lists options for the number of starting points per unknown; the solver takes
-# the largest that needs at most EFFORT runs in total.
+# the iteration limit. STARTS lists the possible numbers of starting points per unknown. The solver uses the
+# largest of these for which the total number of runs is at most EFFORT.
 STEPS, STARTS = 24, (4, 3, 2, 1)
 # Newton's method gives up if its error does not halve within PATIENCE steps. It has converged once the error
 # is below CLOSE.
@@ -44,9 +44,8 @@ SHIFT = 1e-7
 EFFORT = 12_000
 # The maximum number of action probabilities in one batch of candidate strategies, to limit memory use.
 AT_ONCE = 400_000
-# Batch limits for retrying a failed equilibrium search. A retry changes the assumption about what players
-# infer from an unexpected action. One batch covers at most _COMBINATIONS assumptions and _RETRIED public
-# beliefs.
+# A failed equilibrium search is retried with other assumptions about what players infer from an unexpected
+# action. The retries run in batches of at most _COMBINATIONS assumptions and _RETRIED public beliefs.
 _COMBINATIONS, _RETRIED = 200, 12
 
 
@@ -257,8 +256,8 @@ def _keep(
     tolerance: float,
     m: int,
 ) -> None:
-    """Store the best candidate strategy for each belief in ``found``, unless the stored one has no more
-    regret.
+    """For each belief, store the best candidate strategy in ``found`` if its regret is lower than that of
+    the strategy already stored.
 
     The best candidate is the first that is an equilibrium or, if none is, the one with the least regret.
     """

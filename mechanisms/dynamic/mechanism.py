@@ -51,8 +51,8 @@ class DynamicGame(Mechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
     # Remove an agent only if it announces its departure, not if it falls silent. A silent agent may return
-    # and restart the game. Players would then reuse commitments that they had already opened, which would
-    # reveal their first actions.
+    # and restart the game. The players would then commit to their first actions with commitments that they
+    # had already opened, so those actions would not be secret.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"

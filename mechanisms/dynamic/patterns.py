@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     Index = NDArray[np.int64]
 
-# For each type of each player, a tuple of its actions in the order in which the equilibrium search tries
-# them. Symmetric players use the same tuples.
+# The order in which the equilibrium search tries actions. There is one tuple of actions for each type of each
+# player. Symmetric players use the same tuples.
 Tried = tuple[tuple[int, ...], ...]
 
 

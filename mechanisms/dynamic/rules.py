@@ -103,7 +103,8 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
             given = at[n:]
             reward[at] = 1.0 - costs[at[i]] if given[i] else float(any(given))
         rewards.append(reward)
-    # Make the solver try contributing first for the lowest-cost type, and abstaining first for the others.
+    # Set the order in which the solver tries actions. It first assumes that the lowest-cost type contributes
+    # and that all other types do not.
     tried = ((0, 1),) * (types - 1) + ((1, 0),)
     priors = game.get("priors", {})
     return TypedGame(

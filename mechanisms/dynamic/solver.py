@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 # The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
 # fraction of the largest reward.
 STILL = 1e-8
-# The solver speeds up an infinite-horizon game by extrapolating the payoffs to their limit. It first waits
-# for PATIENCE iterations, and for the relative change per iteration to fall to SLOW. Extrapolation works
+# The solver speeds up an infinite-horizon game by extrapolating the payoffs to their limit. It does so after
+# at least PATIENCE iterations, once the relative change per iteration is at most SLOW. Extrapolation works
 # because, once the set of played actions is stable, each change is about the previous one times the discount
 # factor.
 PATIENCE, SLOW = 20, 0.1
@@ -153,8 +153,8 @@ def _endless(
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
         if settled and since >= patience and change <= SLOW * terms.scale(game):
-            # Back off if extrapolating the payoffs does not speed up convergence. Unless the change per
-            # iteration has halved since the previous extrapolation, wait twice as long before the next one.
+            # Extrapolate the payoffs less often if it does not speed up convergence. If the change per
+            # iteration has not halved since the previous extrapolation, double the wait before the next one.
             patience = 2 * patience if change > 0.5 * carried else patience
             ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0
     return [table]

@@ -105,5 +105,7 @@ def _accepts(solver: Solver) -> Any:
 
 
 def _points(more: tuple[Any, ...], types: tuple[int, ...]) -> bool:
-    """Return whether the received ``more`` holds a valid list of extra belief-grid points for each player."""
+    """Validate the extra points for the belief grid that arrived in a message. ``more`` must hold one list
+    of points per player.
+    """
     return row(*(many(real(0.0, 1.0), 0, MOST if k == 2 else 0) for k in types))(more)

@@ -13,12 +13,14 @@ if TYPE_CHECKING:
 
 
 def estimate_survey(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of peak-load pricing, in which each agent only finds a route to every agent."""
+    """Estimate the memory use of peak-load pricing. Each agent stores routes to the other agents, but not
+    their types.
+    """
     return Footprint(agent=80 * size.agents, message=size.degree)
 
 
 def estimate_reports(spec: Scenario, size: ProblemSize) -> Footprint:
-    """Estimate the memory use of the mechanisms in which each agent also learns every agent's type."""
+    """Estimate the memory use of the mechanisms in which each agent stores every agent's reported type."""
     return Footprint(agent=180 * size.agents, message=size.degree)
 
 

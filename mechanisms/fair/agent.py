@@ -96,7 +96,8 @@ def buying(
 
 
 def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
-    """Return the extra amount of the good that this agent requested, and its net payment for extras.
+    """Return the extra amount of the good that this agent requested, and its net payment for all agents'
+    requests.
 
     The amount comes on top of its share. Each agent's payment is divided equally among the other agents.
     """

@@ -167,13 +167,14 @@ def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ..
 
 
 def _share(setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
-    """Return the share of an agent of type ``kind``, assuming that the good goes only to agents of that type
-    and of the types in ``served``.
+    """Return the share of an agent of type ``kind``. Assume that only this type and the types in
+    ``served`` receive any of the good.
     """
     types, eps = setting.types, setting.eps
     among = [*dict.fromkeys((*served, kind))]
     if eps == 0.0:
-        return 0.0  # without fairness, the agents of the highest type split the whole capacity
+        # Without fairness (eps = 0), the whole capacity goes to the highest type, so lower types get nothing.
+        return 0.0
     theta = types[kind]
     apart = math.fsum(counts[k] * (theta - types[k]) / (types[k] * types[k]) for k in among)
     size = theta * theta * math.fsum(counts[k] / (types[k] * types[k]) for k in among)

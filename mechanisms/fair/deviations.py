@@ -28,7 +28,9 @@ class FairSharingDeviations(DeviationModel):
 
     @property
     def strategies(self) -> Mapping[str, type[Strategy]]:
-        """The strategies by name. They misreport the type, directly or by distorting the utility."""
+        """The deviation strategies, by name. Each one either reports a false type directly or acts on a
+        distorted utility.
+        """
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:

@@ -15,8 +15,8 @@ from vicinal.mechanisms.fair.valuations import slope, value
 LOW, HIGH = 0, 1
 # The relative rounding error allowed when checking that no type gains by misreporting.
 ROUNDING = 1e-12
-# The number of trial values in the search for the largest usable fairness parameter eps. The search scans
-# them until no taxes can keep agents truthful, and then bisects.
+# The number of trial values in the search for the largest usable fairness parameter eps. The search tries
+# these values in turn. At the first one for which no taxes keep agents truthful, it switches to bisection.
 STEPS = 64
 
 

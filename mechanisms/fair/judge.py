@@ -150,7 +150,8 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
 
 
 def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float]:
-    """Yield each agent's gain from reporting each possible type instead of the one that it did report.
+    """Yield, for each agent and each possible type, what the agent would have gained by reporting that
+    type instead.
 
     If taxes are anonymous, agents with the same type and report are evaluated only once.
     """

@@ -197,5 +197,7 @@ class PeakPrice(FairSharingMechanism):
         return (quantity for quantity in super().quantities(found) if quantity.name != "known")
 
     def target(self, game: Game) -> Quantity | None:
-        """Return no progress target: an agent knows its share as soon as it knows the price."""
+        """Return None, because there is no progress to display. An agent knows its share as soon as it
+        knows the price.
+        """
         return None

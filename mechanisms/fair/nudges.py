@@ -103,7 +103,8 @@ def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, sai
 
 @functools.lru_cache(maxsize=16)
 def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Return the highest safe limit on how much an agent may ask to change its share.
+    """Return the largest change to its share that an agent can be allowed to request, such that it still
+    has the incentive to report its true type.
 
     Truthful reporting must remain the unique equilibrium. Return 0 if no limit on the requests achieves that.
     """

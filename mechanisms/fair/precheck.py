@@ -26,8 +26,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# Test whether the prior guarantees budget-balanced taxes only if the game has at most this many type
-# combinations. The test (`Profiles.identified`, condition (B) of Sinha's thesis) takes quadratic time.
+# The maximum number of type combinations for which the prior is tested. The test (`Profiles.identified`)
+# checks condition (B) of Sinha's thesis, which guarantees that budget-balanced taxes exist. It takes
+# quadratic time.
 MOST_PROFILES = 1024
 
 

@@ -46,8 +46,8 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
     )
     left = range(1, len(graph) + 1) if len(graph) <= MEMBERS else (len(graph),)
     if any(witness(setting, agents) is not None for agents in left):
-        # Turn fairness off (eps = 0). At the randomly chosen eps, no taxes would make truthful reporting
-        # dominant, either for the initial group or after some agents leave.
+        # At the randomly chosen fairness parameter eps, no taxes make truthful reporting dominant for some
+        # number of agents that can occur in this run. Turn fairness off (eps = 0) instead.
         setting = setting.at(0.0)
     own: Rules = {}
     if name == "fair":

@@ -82,7 +82,9 @@ def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
 
 
 def shared_setting(rules: Mapping[str, Any], agents: int) -> SharingProblem:
-    """Build the sharing problem, reserving some of the good for agents' requests on top of their shares."""
+    """Build the sharing problem. If agents may request changes to their shares (nudges), reserve enough of
+    the good to cover those requests.
+    """
     most = rules.get("nudge", 0.0)
     return nudges.held_back(setting_of(rules), agents, most) if most else setting_of(rules)
 

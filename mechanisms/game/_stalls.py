@@ -17,23 +17,25 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Factory, Protocol
 
-# Agents give up after enough rounds to shrink the initial error by this factor in exact arithmetic. The
-# factor is eight orders of magnitude below double precision, so any error left by then is due to rounding.
+# Agents give up after enough rounds to shrink the initial error by this factor in exact arithmetic. This
+# factor is about 1e8 times smaller than the precision of a float64, so any remaining error is due to
+# rounding.
 _REDUCTION = 1e-24
 _FEWEST_ROUNDS = 1000
 _REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
 
 
 def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> int | None:
-    """Return a number of rounds after which only rounding can prevent convergence.
+    """Return a number of rounds within which play would converge in exact arithmetic. If play takes
+    longer, the cause is floating-point error.
 
     All agents compute the same number. It is None if the user set a limit or no geometric rate is proved.
     """
     if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
         return None
-    # Allow ten extra rounds per hop of the network's diameter, for two reasons. The agents need time to agree
-    # to stop. Also, on a tree, the residual can be 2^diameter times larger than the error that the
-    # convergence proof bounds, and each round may remove only a factor of 2.
+    # Allow ten extra rounds per hop of the network's diameter, for two reasons. First, the agents need time
+    # to agree to stop. Second, on a tree the residual can be 2^diameter times the error in the convergence
+    # proof. A round may only halve the residual, so closing that gap can take one round per hop.
     gap = 1.0 - max(bound, 0.5)
     rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
     match rules["learning"]:
@@ -68,15 +70,15 @@ class AsynchronousStalls:
         self._reason: str | None = None
 
     def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: Any) -> Protocol:
-        """Return the stopping rule ``counters``, extended so that it also stops the agents when
-        play stalls.
+        """Wrap the stopping protocol ``counters`` so that the agents also stop if play makes no more
+        progress.
         """
         if not bound < 1.0:
             return self._monitor.watch(counters, diameter, resume)
         return self._limit(counters(resume), sufficient_rounds(self._rules, bound, diameter))
 
     def watch_play(self, play: Protocol) -> Protocol:
-        """Run ``play`` and add the reason for a stall to its result."""
+        """Run the protocol ``play``. If it stops making progress, record the reason in its result."""
         say = next(play)
         while True:
             self._monitor.position = tuple(say.body[0].tolist())

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Heard, Protocol, Say
 
-# Stall detection divides play into periods of equal length. Play has stalled if a period's largest residual
-# exceeds this fraction of the previous period's.
+# Stall detection divides the rounds of play into windows of equal length, and finds the largest residual in
+# each. Play has stalled if that residual exceeds this fraction of its value in the previous window.
 PROGRESS = 0.999
 
 
@@ -33,7 +33,8 @@ def supervise(
     setup: tuple[Any, ...],
     resume: Any,
 ) -> Generator[Say, Heard, PlayResult]:
-    """Run ``repeated_play`` and its stopping rule in the same rounds, and return the result of play.
+    """Run ``repeated_play`` concurrently with the protocol that decides when to stop, and return the
+    result of play.
 
     With ``rules["detect_stall"]`` the agents pause after every window of rounds and flood the window's
     largest residual. If it has not fallen, all of them stop in the next round.
@@ -75,8 +76,8 @@ def supervise(
             if peak > PROGRESS * previous:
                 break
             peak, previous = 0.0, peak
-    # Play has stalled, so run one last round to get a result. A dummy protocol replaces the stopping rule in
-    # this round. It takes no snapshots, so the round is never saved for crash recovery.
+    # Play has stalled, so run one last round to get a result. In this round, a dummy protocol replaces the
+    # stopping rule. The dummy takes no snapshots, so a restarted agent never resumes from this round.
     played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
     return replace(played, satisfied=False, stalled=reason)

@@ -88,14 +88,16 @@ class StopCounters(Interface):
         ...
 
     def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
-        """Advance one round and return whether all agents stop at its end."""
+        """Update the convergence counters for one round, and return whether all agents stop after that
+        round.
+        """
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class BlockSetup:
-    """The settings for the vectorised play of a group of agents, called members. They are known once the
-    agents have finished their set-up phase.
+    """The settings for running repeated play on arrays, for many agents (the members) at once. The
+    settings are known once the agents have discovered the network and agreed on parameters.
 
     Attributes:
         members: agent ids in ascending order.
@@ -122,8 +124,8 @@ class BlockSetup:
 def play_together(
     setting: BlockSetup, crowd: ContractBatch[Any], counters: StopCounters
 ) -> Generator[BlockMessages, Outside, dict[AgentId, PlayResult]]:
-    """Play best responses for a group of agents at once, and return each agent's result. Play ends when the
-    stop counters show that all agents converged in the same round, or at the round limit.
+    """Play best responses for a group of agents at once, and return each agent's result. Play ends at the
+    round limit, or when ``counters`` detects a round in which all agents had converged.
 
     Raises:
         Diverged: if messages grow without bound; a note names an agent.
@@ -196,7 +198,9 @@ def _say(
     measured: _Measurements[Any] | None,
     k: int,
 ) -> Say:
-    """Build the message that the group's k-th agent sends in this round, with the values that it records."""
+    """Build this round's outgoing message for the group's k-th agent, and attach that agent's
+    measurements.
+    """
     if measured is None:
         record = setting.facts
     elif setting.members[k] in setting.measured:
@@ -208,8 +212,7 @@ def _say(
 
 
 def bytes_of(part: AgentConfig, others: int) -> int:
-    """Estimate the largest size of a message in bytes. ``others`` is the number of agents about which the
-    message holds data.
+    """Estimate the maximum size of a message in bytes, if the message holds data about ``others`` agents.
 
     The constants are twice the measured sizes.
     """

@@ -63,8 +63,8 @@ def goods_of(rules: Mapping[str, Any]) -> int:
 
 
 def scale_of(rules: Mapping[str, Any], agents: int) -> float:
-    """Return the quantity of goods against which allocation errors are measured. The allowed error is this
-    quantity times ``stopping.tolerance``.
+    """Return the reference quantity of goods for allocation errors. The allowed error is this quantity
+    times ``stopping.tolerance``.
 
     The default for private goods is an equal share of the largest absolute capacity. Some agent gets at least
     that much, so the tolerance also holds relative to the largest share. The default for a public good is 1,

@@ -155,7 +155,8 @@ def repeated_play(
             reply = respond(rounds, view)
             residual = largest = contract.residual(reply, message, view)
         else:
-            # ``beliefs`` also has an entry for this agent's own message. Decode only the neighbours' entries.
+            # ``beliefs`` holds the messages that the learning rule expects, including this agent's own.
+            # Decode only those of the neighbours.
             reply = respond(rounds, contract.view({j: beliefs[j] for j in heard.messages}))
             residual = contract.residual(respond(rounds, view), message, view)
             largest = 2.0 * residual

@@ -19,8 +19,8 @@ _MANY_GOODS = 64
 
 
 def count(spec: Scenario, size: ProblemSize) -> ProblemSize:
-    """Return the problem size, including the utilities' parameters. Every built-in utility family has at
-    least two parameters per good.
+    """Return ``size``, updated with the number of utility parameters. Built-in utility families are
+    counted as two parameters per agent and good, which is their minimum.
     """
     listed = spec.utilities.family not in ("quadratic", "quadratic-form", "log-cosh")
     return size if listed else replace(size, numbers=2 * size.agents * spec.environment.goods)
@@ -33,7 +33,7 @@ def estimate_tables(spec: Scenario, size: ProblemSize) -> Footprint:
     agents, goods = size.agents, spec.environment.goods
     table, reply = 8 * (agents + 1) * goods, _estimate_reply(spec, size)
     advice = 'mechanism.name = "summary" sends and stores only sums of demands'
-    # Do not suggest the summary mechanism if its messages would be just as large.
+    # Give other advice if switching to the ``summary`` mechanism would not make the messages smaller.
     if agents <= 7 or reply > table:
         advice = "split the goods among several runs"
     return Footprint(

@@ -25,14 +25,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-# Best-response play counts as too slow if the utilities' curvatures differ by more than this factor. The
-# limit applies to mechanisms that relay each agent's demand separately, because they use one step size for
-# all agents and goods.
+# Best-response play counts as too slow if the ratio of the largest to the smallest utility curvature exceeds
+# this value. This applies to the mechanisms that relay each agent's demand separately. They use one step size
+# for all agents and goods, and no single step size suits very different curvatures.
 MAX_SPREAD = 1000.0
-# Relative errors must not be computed by dividing by almost 0. If an optimal amount or price is below this
-# fraction of its typical value, the divisor is derived from the typical value instead.
+# An optimal amount or price counts as zero if it is below this fraction of its typical value. Relative errors
+# are then computed from the typical value, to avoid dividing by almost 0.
 NEGLIGIBLE = 1e-4
-# This number replaces infinity for a share without a lower bound, because messages hold only finite numbers.
+# If a share has no lower bound, this large number stands in for infinity. Messages may contain only finite
+# numbers.
 _UNLIMITED = 1e300
 
 
@@ -125,12 +126,13 @@ def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
     # If the capacity is only an upper limit, it may far exceed demand, and an equal split would overestimate
-    # an agent's typical share. Cap the estimate at what agents want or may take.
+    # an agent's typical share. Cap the estimate by the agents' demand at price 0 and by the bounds on their
+    # shares.
     if rules.get("at_most"):
         satiation = slope * response * (not linear)
         share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
-    # A capacity can be almost 0, such as 0.1 + 0.2 - 0.3, while agents trade large amounts with each other.
-    # Keep the typical share from becoming that small.
+    # A capacity can be almost 0 (for example 0.1 + 0.2 - 0.3) even though agents trade large amounts with
+    # each other. Put a lower bound on the typical share, so that it does not become almost 0 as well.
     share = np.where(share > 0.0, np.maximum(share, 1e-6 * np.minimum(wanted, supply)), 0.0)
     # The typical share falls back to 1 only if all estimates of it are 0. The optimum is then 0, so this
     # arbitrary value does no harm.

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The fixed mechanism
-# constants from Sinha's thesis assume curvatures near 1 in the scenario's units. Agents therefore use those
-# constants by default only if eta is at most this value.
+# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The mechanism constants in
+# Sinha's thesis assume curvatures near 1, which a large eta does not ensure. By default, agents therefore use
+# those constants only if eta is at most this value.
 INFORMATIVE_ETA = 1000.0
 
 
@@ -64,7 +64,7 @@ def require_search(spec: Scenario, key: str, got: str) -> None:
 
 
 def check_solver(spec: Scenario) -> None:
-    """Raise Invalid if the solver contradicts another setting."""
+    """Raise Invalid if ``mechanism.solver`` allows the price search but another setting rules it out."""
     if may_search(spec) and (setting := _best_response_setting(spec)):
         raise invalid("mechanism.solver", f"got {shown(solver_of(spec))}", f'"best-response", or {setting}')
 
@@ -108,8 +108,8 @@ def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], ag
 
 
 def _best_response_setting(spec: Scenario) -> str | None:
-    """Suggest a change to a setting that prevents the price search, as the text ``key = value``. Return None
-    if no setting prevents it.
+    """Find a setting that prevents the price search, and return the text ``key = value`` that would fix
+    it. Return None if there is no such setting.
     """
     for key, value, default in (
         ("learning.dynamics", spec.learning.dynamics, "cournot"),

@@ -66,7 +66,8 @@ class GoodsAdapter(StandingAdapter):
         if not hasattr(section, "capacities") or not hasattr(self.spec.mechanism, "solver"):
             return super().list_capacities()
         names = section.names or [f"good-{k}" for k in range(section.goods)]
-        # If the numbers of names and capacities differ, ``build`` reports the error.
+        # The numbers of names and capacities may differ. Do not raise here, because ``build`` reports that
+        # error.
         return dict(zip(names, section.capacities, strict=False))
 
     def check_fallback(self, member: str, share: Vector) -> None:
@@ -158,7 +159,8 @@ class _GoodsBid(Bid):
         # The demand at price 0 may be infinite, so cap it just above the capacity. That is enough to show
         # that the good is scarce.
         self._wanted = np.minimum(utility.demand(np.zeros(utility.goods)), np.add(rules["capacities"], step))
-        # The largest change of demand per unit of price, leaving out the jumps of linear utilities.
+        # An upper bound on how much demand changes per unit of price. It is 0 for a linear utility, whose
+        # demand only jumps.
         self._response = 1.0 / np.where(self._linear, np.inf, utility.curvature[0])
         self.terms = Terms(
             (*self._wanted.tolist(), *self._response.tolist()),
@@ -175,8 +177,9 @@ class _GoodsBid(Bid):
             rules = {**self._rules, "capacities": list(roll.pool)}
             result = yield from run_mechanism(config, self._occasion.number, rules, self._private)
             share = np.where(scarce, np.clip(result.allocation, self._low, self._high), share)
-            # The members' prices differ in the last digits. Rounding them makes the prices equal without
-            # another convergecast, but is safe only if no demand is sensitive to those digits.
+            # The members' prices differ in the last digits. Rounding makes them equal without further
+            # messages, but is safe only if no demand is sensitive to those digits. Otherwise the members
+            # agree on a price explicitly.
             if linear or (1e-9 * response * highest_price > self._step).any():
                 agreed = yield from self._agree_on_price(config.agent, share, result.price, roll.members)
             else:
@@ -209,7 +212,8 @@ class _GoodsBid(Bid):
     def _agree_on_price(
         self, member: str, share: Array, own: Vector, members: int
     ) -> Generator[Say, Heard, Array]:
-        """Return one price per good for all members, whose own prices differ by rounding.
+        """Agree with the other members on one price per good. Their local prices differ slightly because
+        of rounding errors.
 
         The demand of a linear utility jumps at its slope, so the price must be on the side of the slope that
         explains the member's share.
@@ -222,8 +226,8 @@ class _GoodsBid(Bid):
         return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)
 
     def _measure(self, share: Array, price: Array) -> tuple[Array, Array]:
-        """Return the member's demand at ``price``, and an upper bound on its distance from ``share``. If
-        several demands are optimal, choose the one nearest to ``share``.
+        """Return the member's demand at ``price``, and an upper bound on the distance between that demand
+        and ``share``. If several demands are optimal, choose the one nearest to ``share``.
         """
         utility = self._utility
         demand = np.where(self._linear & (price == self._slope), share, utility.demand(price))

@@ -134,8 +134,9 @@ def allocate(
         table.pack(),
         inner,
     )
-    # Drive the inner generator with an explicit loop instead of `yield from`. A crash-recovery snapshot is
-    # valid only if it comes from the outermost generator and includes that generator's state.
+    # Forward the inner generator's messages in an explicit loop instead of using `yield from`. This function
+    # must yield them itself, because a crash-recovery snapshot is valid only if the outermost generator
+    # yields it and includes its own state.
     say = next(play)
     while True:
         heard = yield say
@@ -184,7 +185,7 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsS
 
 
 def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame:
-    """Build this agent's contract and convergence test from the agreed parameters."""
+    """Build this agent's allocation and tax rule, and its convergence test, from the agreed parameters."""
     rules, routes, certificate = part.rules, table.routes, table.certificate
     stopping, n = rules["stopping"], len(routes.agents)
     contract = _contract(rules, routes, part, utility, certificate)

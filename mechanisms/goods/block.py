@@ -37,7 +37,7 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """Return an upper bound on the size in bytes of one agent's message in a network of this many agents."""
+    """Return an upper bound, in bytes, on one agent's message. ``agents`` is the size of the network."""
     return bytes_of(part, agents) + agents * reply_bytes(part)
 
 
@@ -94,8 +94,8 @@ class _Tables:
         contracts: Sequence[Proxies],
         utilities: Mapping[AgentId, Utility],
     ) -> None:
-        # One contract object serves all agents in the group. Only the arrays stacked below differ between
-        # them.
+        # The agents' allocation and tax rules differ only in a few arrays, which are stacked below. One
+        # contract object can therefore evaluate the rules for all these agents.
         self._rules = copy.copy(contracts[0])
         self._rules.utility = cast("Utility", UtilityBatch(utilities))
         rows, goods = contracts[0].shape

@@ -61,8 +61,8 @@ class PrivateGoodsEnvironment(Environment):
         return own
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return the ``[environment]`` settings for sharing these capacities. They include the names of the
-        goods if the user gave any.
+        """Return the ``[environment]`` settings for a problem with the given capacities. If the user named
+        the goods, the settings include those names.
         """
         names = [str(name) for name in capacities]
         named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
@@ -101,8 +101,8 @@ class PrivateGoodsEnvironment(Environment):
         """Return each agent's utility for its allocation."""
         from vicinal.mechanisms.goods._quadratic import QuadraticProblem
 
-        # Use the vectorised formula for quadratic utilities only if no subclass overrides ``value`` and the
-        # rules are those of a goods mechanism.
+        # The vectorised formula for quadratic utilities is valid only for goods mechanisms, and only if no
+        # subclass overrides ``value``.
         usual = type(self).value is PrivateGoodsEnvironment.value and game.rules.keys() & {
             "capacities",
             "features",

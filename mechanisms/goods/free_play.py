@@ -26,7 +26,8 @@ Snapshot = tuple[Matrix, Matrix, float, bool, int]
 
 
 def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Find this agent's allocation, price and tax without a barrier between the agents.
+    """Find this agent's allocation, price and tax asynchronously, so that agents do not wait for each
+    other during play.
 
     Discovery and the agreement on parameters run in rounds, as in ``vicinal.mechanisms.goods.agent``. Play
     then runs asynchronously, and only the stop counters keep rounds.
@@ -44,8 +45,8 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Refuse dynamics that average past messages, because the average would depend on how often each agent
-        # runs.
+        # Refuse learning rules that average past messages. In asynchronous mode, the average would depend on
+        # how often each agent happens to run.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
@@ -53,8 +54,8 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     stalls = AsynchronousStalls(rules)
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),
-        # Give the stopping rule a diameter one larger than the true one, as the accuracy proof in
-        # ``free_play`` requires.
+        # Pass diameter + 1 to the stopping rule. The accuracy proof in ``free_play`` requires the extra
+        # round.
         rule=lambda table, state: stalls.watch_rule(
             partial(counters, table.routes.diameter + 1),
             table.certificate.bound,

@@ -156,7 +156,9 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _shares(found: Result) -> Iterator[Check]:
-    """Report negative shares of agents without a floor, and check the floors and ceilings."""
+    """Yield a note if an agent without a lower bound has a negative share. Also yield a check that all
+    shares respect their floors and ceilings.
+    """
     group = "outcome against the central optimum"
     if not found.multiplier:
         return
@@ -298,7 +300,7 @@ def _distance(found: Mapping[str, Any], wanted: Mapping[str, Any]) -> float:
 
 
 def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
-    """Return the quantity of goods against which allocation errors are measured, and the largest relative
+    """Return the divisor that turns an allocation error into a relative error, and the largest relative
     error allowed.
 
     The agents promise an accuracy relative to ``stopping.scale``. Errors are reported relative to the largest

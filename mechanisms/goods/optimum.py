@@ -98,8 +98,8 @@ class GoodsProblem(abc.ABC):
         that function's curvature.
         """
         ridge = np.zeros(self.goods)
-        # Ask the solver only for the accuracy that rounding allows: machine epsilon times the size of the
-        # terms.
+        # Limit the requested accuracy to what floating-point arithmetic allows: machine epsilon times the
+        # magnitudes of the two sides of the equation.
         accuracy = EPS * (np.abs(wanted) + np.abs(total(start)))
         # Tell the solver how noisy total demand can be, since each agent's demand is itself found
         # numerically.

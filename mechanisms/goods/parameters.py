@@ -111,7 +111,8 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
     asks = [next(choice) for choice in choices]
     while True:
         pick = min if asks[0].smallest else max
-        # Adding 0.0 turns -0.0 into 0.0, as the flooding protocol does.
+        # Add 0.0 to turn -0.0 into 0.0. The agents' flooding protocol does the same, and the results must be
+        # identical.
         answer = tuple(pick(v) + 0.0 for v in zip(*(ask.values for ask in asks), strict=True))
         following = []
         for choice in choices:

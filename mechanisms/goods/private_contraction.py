@@ -40,9 +40,9 @@ if TYPE_CHECKING:
 
     Ratio = Callable[[Routes, float], float]
 
-# Best responses converge only if the price scale exceeds a minimum (see ``tuned_delta``). The tuned scale
-# adds this relative margin, which keeps the contraction bound clear of 1 but slows convergence by two per
-# cent.
+# Best responses converge only if the price scale exceeds a minimum (see ``tuned_delta``). The scale is set
+# above that minimum by this fraction. The margin keeps the contraction bound safely below 1, but slows
+# convergence by two per cent.
 MARGIN = 0.02
 
 MAXIMUM_NORM = "maximum norm over all messages"
@@ -81,8 +81,8 @@ class Condition(Protocol):
         """
 
     def tuned_delta(self, agents: int, high: float) -> float:
-        """Return a small price scale delta at which best response is a contraction for every curvature up
-        to ``high``.
+        """Return a price scale delta that is just large enough to make best response a contraction. The
+        result holds for every utility whose curvature, as defined for this class, is at most ``high``.
         """
 
     def best_eps(self, routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
@@ -93,15 +93,15 @@ class Condition(Protocol):
         """
 
     def proof_eps(self, agents: int, halvings: int) -> float:
-        """Return a candidate for eps, which is 1 minus the damping factor.
+        """Return a trial value of eps from the thesis' convergence proof. The damping factor is 1 - eps.
 
         The thesis' convergence proof starts from an initial eps and halves it repeatedly. This is the value
         after ``halvings`` steps.
         """
 
     def proof_halvings(self, routes: Routes, eta: float) -> int:
-        """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step
-        halves 1 - xi, until the convergence proof applies.
+        """Return how often eps must be halved until the thesis' convergence proof applies to this agent.
+        The damping factor is xi = 1 - eps.
         """
 
     def proof_ratio(self, routes: Routes, eps: float) -> float:
@@ -112,8 +112,8 @@ class Condition(Protocol):
         """
 
     def proof_delta(self, agents: int, ratio: float) -> float:
-        """Return the convergence proof's price scale delta, given the smallest ``proof_ratio`` of
-        any agent.
+        """Return the price scale delta that the thesis' convergence proof chooses. ``ratio`` is the
+        minimum of ``proof_ratio`` over all agents.
         """
 
     def amplification(self, agents: int, weight: float) -> float:
@@ -127,7 +127,8 @@ class Condition(Protocol):
 
 
 def excess(routes: Routes, eps: float) -> float:
-    """Return ``weight_sum`` minus N - 1, for N agents. The result is 0 if relayed demands are not damped.
+    """Return the amount by which ``weight_sum`` exceeds N - 1, for N agents. The two are equal if demands
+    are relayed without damping.
 
     The result is of order eps, so it is computed directly to avoid cancellation.
     """
@@ -135,8 +136,8 @@ def excess(routes: Routes, eps: float) -> float:
 
 
 def weight_sum(routes: Routes, eps: float) -> float:
-    """Return the sum of the multipliers with which an agent recovers the other agents' demands. Relaying
-    damps a demand at each hop, and its multiplier undoes that.
+    """Return the sum of the multipliers with which an agent recovers the other agents' demands. A relayed
+    demand is scaled down at each hop, and the multiplier scales it back up.
 
     S_i = sum over r != i of xi^(-e(i,r)) at xi = 1 - eps. It is at least N-1 for 0 <= eps < 1.
     """
@@ -162,7 +163,8 @@ def largest_eps(bound: Callable[[float], float]) -> float:
         return 0.0
     if holds(high):
         return math.exp(high)
-    # After 60 bisections, the interval for log(eps), initially 29 wide, is below float resolution.
+    # The interval for log(eps) starts with a width of 29. Halving it 60 times reaches the limit of float
+    # precision.
     for _ in range(60):
         middle = 0.5 * (low + high)
         low, high = (middle, high) if holds(middle) else (low, middle)
@@ -170,8 +172,8 @@ def largest_eps(bound: Callable[[float], float]) -> float:
 
 
 def first_halving(routes: Routes, eta: float, eps_after: Callable[[int], float], ratio: Ratio) -> int:
-    """Count the steps that an agent needs in the thesis' search for a damping factor xi. Each step halves eps
-    = 1 - xi, until the proof's convergence condition holds or 60 steps are done.
+    """Return how often eps must be halved until the thesis' convergence condition holds for an agent, up
+    to a maximum of 60. The damping factor is xi = 1 - eps.
 
     The condition is eta^2 < R_i (1 - eps), and the function ``ratio`` computes R_i.
 
@@ -260,7 +262,7 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return a candidate for eps, which is 1 minus the damping factor.
+    """Return a trial value of eps from the thesis' convergence proof. The damping factor is 1 - eps.
 
     For private goods, the thesis' convergence proof starts from 0.75 for any number of agents, and halves it
     repeatedly. This is the value after ``halvings`` steps.
@@ -269,8 +271,8 @@ def proof_eps(agents: int, halvings: int) -> float:
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Count the steps that this agent needs in the thesis' search for a damping factor xi. Each step halves 1
-    - xi, until the convergence proof applies. See ``first_halving``.
+    """Return how often eps must be halved until the thesis' convergence proof applies to this agent.
+    The damping factor is xi = 1 - eps. See ``first_halving``.
     """
     return first_halving(routes, eta, lambda halvings: proof_eps(0, halvings), proof_ratio)
 

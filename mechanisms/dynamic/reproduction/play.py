@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
 POINTS = 11
 STAGES = 20
-# The priors from which to test the thesis's claim that players learn each other's types. A type counts as
-# learnt if the error of the belief about it is at most WITHIN after ROUNDS stages.
+# The thesis claims that players learn each other's types. The claim is tested from each prior in STARTS. A
+# type counts as learnt if, after ROUNDS stages, the error of the belief about it is at most WITHIN.
 STARTS = tuple(k / 10 for k in range(1, 10))
 ROUNDS, WITHIN = 100, 0.05
 # The network is a path: the players a and c communicate through b, which only relays messages.

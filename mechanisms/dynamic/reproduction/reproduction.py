@@ -66,8 +66,8 @@ class Chapter6:
 
 
 def waits_up_to(game: SolvedGame) -> float:
-    """Return the belief threshold for free-riding. A low-cost player does not contribute while the
-    probability that the other player's cost is high is at most this threshold.
+    """Return the belief up to which a low-cost player free-rides. The belief is the probability that the
+    other player's cost is high. At or below this threshold, the low-cost player does not contribute.
 
     The thesis calls that probability pi_2. The public belief that the waiting player's own cost is high
     (pi_1) is fixed at 0.9.

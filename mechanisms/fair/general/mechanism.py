@@ -45,8 +45,9 @@ _MEANINGS = {
 
 @dataclass(frozen=True)
 class _SharingTable:
-    """Each agent's share and tax for every combination of reported types. ``scale`` is the largest value of
-    any share. ``lie`` describes the most profitable misreport, and ``gain`` is its relative gain.
+    """Each agent's share and tax for every combination of reported types. ``scale`` is the most that any
+    share is worth. ``lie`` describes the most profitable misreport, and ``gain`` is the relative gain from
+    that misreport.
     """
 
     shares: Vector

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 CANDIDATES = 25
-# An agent's demand or marginal value may be infinite, so it is encoded as three numbers that can be summed
-# over agents: its finite part, its sign if it is infinite (otherwise 0), and the finite part's absolute
-# value.
+# An agent's demand or marginal value may be infinite. So that it can still be summed over agents, it is
+# encoded as three numbers. The first is its finite part. The second is its sign if it is infinite, and 0
+# otherwise. The third is the absolute value of the first.
 ROWS = 3
 _RESOLUTION = 16 * sys.float_info.epsilon
 # The search considers roots whose magnitude lies between these multiples of the typical price or amount.
@@ -34,7 +34,8 @@ _SMALLEST, _LARGEST = 2.0**-70, 2.0**60
 
 class _Point(NamedTuple):
     position: float
-    total: Vector  # The sum of all agents' replies at this point, with shape (ROWS,).
+    # The sum of all agents' replies at this point, with shape (ROWS,).
+    total: Vector
     # This agent's demand or marginal value at this point, encoded as ``ROWS`` numbers. When the search runs
     # centrally, the array has one column per agent.
     own: Matrix
@@ -64,8 +65,8 @@ class _Bracket:
         if far is None:
             return near.position * np.arange(2.0, CANDIDATES + 2.0)
         width = far.position - near.position
-        # Try two sets of points. An evenly spaced grid always shrinks the search interval 16-fold, and points
-        # near the linearly interpolated root end the search early if the function is smooth.
+        # Try two sets of points. An evenly spaced grid guarantees that the search interval shrinks 16-fold.
+        # Extra points near the root's linear interpolation end the search early if the function is smooth.
         grid = near.position + width * np.arange(1, 16) / 16.0
         root = near.position + width * self._fraction(near, far, _RESOLUTION)
         step = _RESOLUTION * root
@@ -191,7 +192,7 @@ class RootSearch:
         return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
     def uncertainty(self) -> float:
-        """Return how uncertain this agent's allocation still is.
+        """Return the width of the range in which this agent's final allocation may still lie.
 
         This is the largest difference, over all goods, between its allocations at the two ends of the search
         interval.

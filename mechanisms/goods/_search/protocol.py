@@ -69,8 +69,8 @@ class _Searcher:
         demand = seat.equilibrium_demand(found.allocation, found.price, search.used())
         following = contract.opening()
         following[0] = demand
-        # After as many rounds as the diameter, every demand has reached every agent. One more round delivers
-        # the final messages to the neighbours.
+        # Every demand reaches every agent within `diameter` rounds. One more round delivers the final
+        # messages to the neighbours.
         for _ in range(seat.diameter + 1):
             self.message = following
             heard = yield Say(self.message, kind="play", accepts=contract.accepts)

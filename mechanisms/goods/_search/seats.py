@@ -41,7 +41,8 @@ class _PublicTable(PublicGoods):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """The rules, contract and network data that one agent needs for the price search.
+    """The data that one agent needs for the price search: the public rules, its allocation and tax rule,
+    and facts about the network.
 
     Attributes:
         total: the protocol that sums an array over all agents.
@@ -84,7 +85,7 @@ class Seat:
         return ((n - 1) / n if tables else 1.0) * (amount - used / n) + delta * price / n
 
     def message(self, demand: Vector, view: Any) -> Matrix:
-        """Return the message that has this demand and relays the other agents' demands faithfully."""
+        """Build a message from this agent's ``demand`` and accurate copies of the other agents' demands."""
         if isinstance(self.contract, Proxies):
             return self.contract.repeating(demand, view)
         return np.vstack([demand, view.targets[1:]])
@@ -114,7 +115,8 @@ def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales
     """Prepare one agent for the price search in a mechanism whose messages relay every agent's demand."""
     rules, n = part.rules, len(routes.agents)
     xi = 1.0 - 0.5 / n
-    # The price scale delta is typed as a float, but NumPy broadcasting lets it hold one value per good.
+    # The price scale delta holds one value per good here. The contracts declare it as a float, but an array
+    # works too because of NumPy broadcasting.
     delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
     contract: Proxies
     if "features" in rules:

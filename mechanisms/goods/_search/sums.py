@@ -26,7 +26,8 @@ def add(arrays: Iterable[Matrix]) -> Matrix:
 
 
 def sum_by_routes(routes: Routes, own: Matrix) -> Generator[Say, Heard, Matrix]:
-    """Sum all agents' arrays over a strongly connected graph, in as many rounds as the graph's diameter.
+    """Sum all agents' arrays over a strongly connected graph. The number of rounds equals the graph's
+    diameter.
 
     In round k every agent forwards the arrays of the agents that are k hops away.
     """

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# An agent's relative gain from deviating counts as rounding error up to this value. Such gains arise because
-# the check and the agents add a payoff's cancelling terms in different orders. A faulty tax rule would allow
-# far larger gains.
+# A relative gain from deviating up to this value is treated as rounding error. A payoff has terms that
+# cancel, and the check adds them in a different order than the agents do, which causes tiny apparent gains. A
+# faulty tax rule would allow far larger gains.
 GAIN = 1e-9
 # The numerical search for profitable deviations covers at most this many agents, evenly spread over the ids.
 # The closed-form best response is tried for all agents.
@@ -96,8 +96,9 @@ class _Case:
         self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
     def lines(self) -> Iterator[Check]:
-        # Outcomes are recomputed from the final messages, but an asynchronous agent may have used older ones.
-        # Widen the tolerance by how much those messages can differ.
+        # The check recomputes outcomes from the final messages, but an asynchronous agent may have computed
+        # its outcome from older ones. Widen the tolerance to cover the difference between the older and the
+        # final messages.
         drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
         yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
         yield contraction(self.evidence, self.rebuilt, self.messages)
@@ -236,10 +237,10 @@ class _Case:
     def _gain(self) -> float:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
-        # Agents stop at a small distance r from their best responses, so a deviation can still gain up to r^2
-        # / 2 times the payoff's curvature. Tolerate that gain. The curvature comes from the utility and from
-        # two parts of the tax: the penalties for inaccurate relaying (curvature 2 each), and the penalty on
-        # the gap between an agent's demand and a neighbour's copy of it.
+        # Agents stop at a small distance r from their best responses, so a deviation can still gain up to
+        # c * r^2 / 2, where c is the payoff's curvature. Tolerate that gain. The utility contributes to c,
+        # and so do two parts of the tax. These are the penalties for inaccurate relaying (curvature 2 each),
+        # and the penalty on the gap between an agent's demand and a neighbour's copy of it.
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
@@ -284,7 +285,8 @@ class _Case:
         )
 
     def _restful(self) -> tuple[list[Matrix], float]:
-        """Split the recorded rounds by whether all agents had converged, for the feasibility check.
+        """Separate the recorded rounds in which all agents had converged from the other rounds. The
+        feasibility check treats the two groups differently.
 
         Return the allocations of the converged rounds, and the largest relative violation of feasibility in
         the other rounds.

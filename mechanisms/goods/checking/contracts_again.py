@@ -36,7 +36,8 @@ Profile = dict[str, "Matrix"]
 
 @dataclass(frozen=True, slots=True)
 class RebuiltContracts:
-    """The contracts of all agents, with the convergence guarantees that apply to them.
+    """The allocation and tax rules (contracts) of all agents, rebuilt for checking a run, with their
+    convergence guarantees.
 
     Attributes:
         contracts: agent -> its contract, in ascending order of ids.
@@ -148,9 +149,9 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         guaranteed=certificate.guaranteed,
         threshold=rest.threshold,
         reach=rest.reach * lengths,
-        # If shares have floors or ceilings, residuals are proved not to grow only in a rescaled norm. That
-        # norm undoes the factor xi by which each hop damps a relayed demand. Recorded residuals are not
-        # rescaled, so allow them to grow by a factor of xi^-diameter.
+        # If shares have floors or ceilings, the proof that residuals do not grow uses a rescaled norm. Each
+        # hop damps a relayed demand by the factor xi, and that norm undoes the damping. Recorded residuals
+        # are not rescaled, so allow them to grow by a factor of xi^-diameter.
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,
@@ -161,7 +162,7 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
 
 
 def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:
-    """Return the residual below which an agent counts as converged because only rounding error remains. It
-    depends on the magnitude of the messages.
+    """Return the rounding error of the messages, which is proportional to their magnitude. An agent whose
+    residual is smaller than this counts as converged.
     """
     return ROUNDING * rebuilt.size(profile)

@@ -135,7 +135,9 @@ class Search:
         return best, at
 
     def _along(self, direction: Matrix, best: float, at: Matrix) -> tuple[float, Matrix, float]:
-        """Run one parabolic line search. Return the best payoff, its message and the slope at ``at``."""
+        """Search along ``direction`` by fitting a parabola to the payoff. Return the best payoff found,
+        the message that achieves it, and the payoff's slope at the starting message ``at``.
+        """
         step = 1e-2 * self.size(at)
         up, down = self.payoff(at + step * direction), self.payoff(at - step * direction)
         slope, bend = (up - down) / (2.0 * step), (up - 2.0 * best + down) / step**2

@@ -50,8 +50,8 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
         )
     missing = evidence.missing_rounds()
     if missing and (rebuilt.settled is None or not len(evidence.record)):
-        # An incomplete record cannot be checked. The contraction bound applies to the largest residual of all
-        # agents, and the residuals of a subset may grow.
+        # The check needs the residuals of all agents, because the contraction bound applies only to their
+        # maximum. The maximum over a subset of the agents may grow.
         return unchecked(CONTRACTION, missing)
     rounds, values = evidence.complete("residual")
     if rounds.size < 2:
@@ -59,8 +59,8 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
             CONTRACTION, f"{rounds.size} rounds in which all residuals were recorded; two are needed"
         )
     residuals = values.max(axis=(1, 2))
-    # Estimate the rounding errors from the size of the final messages, since messages start at zero and
-    # approach those values.
+    # Rounding errors grow with the size of the messages. Messages start at zero and approach their final
+    # values, so use the final messages to estimate those errors.
     noise = 4.0 * rounding(rebuilt, profile) + 1e-300
     if rebuilt.settled is not None:
         return _settled(rounds, residuals, noise, rebuilt.settled, missing)
