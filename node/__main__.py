@@ -44,7 +44,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
         played: modules to preload. Modules that are not found here are left for the hosts to import.
     """
     # Do the slow imports once, before the first fork.
-    gc.disable()  # Collection can be off, because imports leave hardly any garbage.
+    gc.disable()  # Imports leave hardly any garbage, so the garbage collector can be off while they run.
     import resource
 
     from vicinal.broker.mqtt import module_of
@@ -120,8 +120,8 @@ def _import(modules: Sequence[str]) -> None:
 
 
 def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
-    # Reset the fork server's signal handlers. The runner handles Ctrl-C and closes the control socket, which
-    # shuts the host down cleanly.
+    # Reset the signal handlers inherited from the fork server. Ignore Ctrl-C: the runner handles it by
+    # closing the control socket, which shuts this process down cleanly.
     signal.set_wakeup_fd(-1)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -153,9 +153,7 @@ def _reap(children: dict[int, int], control: socket.socket) -> None:
 
 
 def _end(children: dict[int, int], control: socket.socket) -> int:
-    """Wait for the forked host processes to exit once the runner is gone, and kill those that take
-    too long.
-    """
+    """Wait for the agents' host processes to exit once the runner is gone. Kill any that take too long."""
     deadline = time.monotonic() + GRACE
     while children and time.monotonic() < deadline:
         _reap(children, control)
@@ -190,8 +188,8 @@ if __name__ == "__main__":
         sys.exit(2)
     if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
         if "--faults" in sys.argv:
-            # With --faults, this process only supervises the agents' process, so it avoids importing the
-            # numerical libraries.
+            # With --faults, the agents run in another process, which this one only supervises. So do not
+            # import the numerical libraries here.
             from vicinal.node.process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))

@@ -20,7 +20,8 @@ def hash_sources(package: Path) -> str:
     files = [*package.glob("*.py"), *(f for name in _SUBPACKAGES for f in (package / name).rglob("*.py"))]
     digest = hashlib.sha256()
     for name in sorted(file.relative_to(package).as_posix() for file in files):
-        if "/." not in f"/{name}":  # Skip hidden files, such as editors' backups and locks.
+        # Skip hidden files, such as editors' backups and locks.
+        if "/." not in f"/{name}":
             # Normalise line endings, because Git may convert them on Windows.
             digest.update(
                 name.encode() + b"\0" + (package / name).read_bytes().replace(b"\r\n", b"\n") + b"\0"
@@ -29,7 +30,8 @@ def hash_sources(package: Path) -> str:
 
 
 def describe_mismatch(expected: object) -> str | None:
-    """Return an error message if a configuration was written by another build, and None otherwise.
+    """Return an error message if a configuration was written by a different build of vicinal, and None
+    otherwise.
 
     ``expected`` is the build id in the configuration. It is None in files of version 0.1, which are accepted.
     """

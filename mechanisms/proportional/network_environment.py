@@ -108,7 +108,7 @@ class TwoSidedNetwork(Environment):
         return {"environment": {"kind": spec.environment.kind, "edges": edges, "players": players}}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Return the import paths of the scenario's custom curves."""
+        """Return the import paths of the scenario's custom valuation and cost functions."""
         return own_classes(curves_of(spec.environment.players))
 
     def optimum(self, game: Game) -> Amounts:

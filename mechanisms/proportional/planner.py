@@ -117,14 +117,18 @@ def equilibrium(game: Game) -> dict[str, float]:
 
 
 def markets_of(game: Game) -> dict[str, int]:
-    """Return the number of suppliers on each edge that has enough players to trade."""
+    """Return each edge's number of suppliers. Edges with fewer than two suppliers or no consumer are left
+    out, because they cannot trade.
+    """
     sold = [own["edge"] for own in game.private.values() if own["role"] == SUPPLIER]
     asked = {e for own in game.private.values() if own["role"] == CONSUMER for e in own["arcs"]}
     return {e: sold.count(e) for e in game.private if e in asked and sold.count(e) >= 2}
 
 
 def supplies_of(game: Game) -> dict[str, float]:
-    """Return the suppliers' total capacity on each edge that has enough players to trade."""
+    """Return the total capacity of each edge's suppliers. Edges with too few players to trade are left
+    out.
+    """
     return {
         e: math.fsum(own.get("capacity", 1.0) for own in game.private.values() if own.get("edge") == e)
         for e in markets_of(game)

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 
 
 def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Rebuild every agent's contract (allocation and tax rule) by repeating the set-up phase in lockstep."""
+    """Rebuild every agent's contract (allocation and tax rule) by running the protocol's set-up phase
+    again, with all agents in this process.
+    """
     hears = {i: part.in_neighbours for i, part in parts.items()}
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
@@ -75,7 +77,8 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
         threshold=rest.threshold,
         reach=agreed.distance * rest.threshold,
         # The contraction bound ``limit`` is proved in one norm, and residuals are recorded in another. The
-        # norms differ by a factor of at most 1 / limit (see ``weights``), so allow that much slack.
+        # norms differ by a factor of at most 1 / limit (see ``weights``), so the residuals may exceed the
+        # bound by that factor.
         constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
         factor=agreed.bound(diameter),
         diameter=diameter,

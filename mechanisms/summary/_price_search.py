@@ -1,5 +1,5 @@
-"""Prepare an agent of the summary mechanism for a run that finds the equilibrium by searching for the
-price, instead of by repeated best responses.
+"""Prepare an agent of the summary mechanism for the price search. This search finds the equilibrium price
+directly, and replaces the repeated best responses.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""A version of the summary mechanism that also vectorises the set-up phase (building the spanning tree and
-choosing the weights). It applies when one vectorised group of agents holds the whole network.
+"""A fully vectorised version of the summary mechanism, for runs in which all agents are computed together.
+Even the set-up phase (building the spanning tree and choosing the weights) works on arrays.
 
 This covers the default variant, "anchored", with separable quadratic utilities. Rounds, records and results
 are bit-identical to those of the per-agent protocol ``scalable``.
@@ -101,7 +101,8 @@ def _play(
 
 
 def _weigh(tree: Tree, low: Vector, high: Vector) -> tuple[Vector, Vector, Vector]:
-    """Compute the weights of ``variants.anchored`` for one good, from all agents' curvature bounds.
+    """Compute the agents' weights for one good from their curvature bounds, as the "anchored" variant does
+    (see ``variants.anchored``).
 
     Returns:
         Each agent's weight, the total weight of the other agents, and the total weight behind each edge.

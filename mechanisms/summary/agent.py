@@ -58,7 +58,8 @@ NORM = "maximum norm weighted along the tree"
 
 @dataclass(frozen=True, slots=True)
 class SummarySetup:
-    """The spanning tree and network-wide values that one agent learns before play begins.
+    """The spanning tree and network-wide values that one agent learns in the set-up phase, before the
+    agents start to exchange demands.
 
     Attributes:
         tree: the spanning tree and the values aggregated over it.
@@ -84,7 +85,9 @@ class SummarySetup:
         return scales.complete(rules) if scales else rules
 
     def _seat(self, part: AgentConfig, utility: Utility) -> seats.Seat | None:
-        """Return this agent's data for the price search, or None if the agents play best responses."""
+        """Return the data that this agent needs to take part in a search for the equilibrium price. Return
+        None if the agents find the equilibrium by repeated best responses instead.
+        """
         scales = self._scales(part.rules)
         return on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
 
@@ -100,8 +103,8 @@ class SummarySetup:
     def result(
         self, agreed: SummaryParameters, played: PlayResult, stopped: int | None = None
     ) -> AllocationResult:
-        """Build the agent's final result from its outcome of play, the tree's size and the agreed
-        parameters.
+        """Build the agent's final result. It combines the agent's outcome in the game with the size of the
+        spanning tree and the parameters that the agents agreed on.
         """
         return _result(played, _shared_fields(agreed, self.tree.agents, self.tree.diameter), stopped)
 
@@ -321,7 +324,9 @@ def game_of(
     rules: Mapping[str, Any],
     rest: ConvergenceTest,
 ) -> LocalGame:
-    """Build this agent's contract from the agreed parameters and pair it with the convergence test."""
+    """Build this agent's allocation and tax rule from the agreed parameters, and return it together with
+    the convergence test.
+    """
     contract, share = contract_of(rules, ground.tree.agents)
     side = contract(ground.place, utility, agreed, share)
     if scales := ground._scales(rules):

@@ -35,7 +35,9 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """Return an upper bound on the bytes of a message, which grows with the number of neighbours."""
+    """Return an upper bound on the size of the agent's messages, in bytes. The bound grows with the number
+    of neighbours.
+    """
     return bytes_of(part, len(part.in_neighbours)) + reply_bytes(part)
 
 

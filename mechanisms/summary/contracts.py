@@ -198,8 +198,8 @@ class SummaryContract(ABC):
         return self._norm(rows, self._inverse[: len(rows)])
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return a bound on how much earlier messages differ from the newest ones. Only the messages that the
-        learning dynamics still remember count.
+        """Return a bound on how much earlier messages differ from the newest ones. An earlier message is
+        included only if the learning rule still uses it.
 
         The bound covers this agent's demand, its subtree sums, and a neighbour's copy of its demand.
 
@@ -293,8 +293,9 @@ class AnchoredContract(SummaryContract):
         x = self.utility.demand((view.others - self.share) / self._span, self._ridge)
         slope = self.utility.gradient(x)
         if isinstance(self.utility, BoundedUtility):
-            # At a floor or ceiling the marginal value must include that bound's Lagrange multiplier. So take
-            # it from the first-order condition instead of from the utility's gradient.
+            # If the allocation is at its lower or upper bound, the marginal value must include that bound's
+            # Lagrange multiplier. The utility's gradient lacks this term, so use the first-order condition
+            # instead.
             needed = (x + view.others - self.share) / self._span
             slope = np.where(self.utility.bound(x), needed, slope)
         return x - self.share + self._slope * slope

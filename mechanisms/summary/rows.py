@@ -68,7 +68,7 @@ class Rows:
         self._lay_out(degree, carried, weights)
 
     def _lay_out(self, degree: NDArray[np.intp], carried: NDArray[np.intp], weights: Matrix) -> None:
-        """Locate the rows of the members' own messages.
+        """Find which rows of the stacked message array belong to each agent (member) of the group.
 
         Args:
             degree, carried: each member's number of tree neighbours, and of demands that it copies.
@@ -76,15 +76,19 @@ class Rows:
         """
         self._ends = np.cumsum(1 + degree + carried)
         self.count = int(self._ends[-1])
-        self.own = np.append(0, self._ends[:-1])  # These rows hold the agents' own demands.
-        self._behind = _ranges(self.own + 1, degree)  # These rows hold sums of demands over subtrees.
-        self._carried = _ranges(self.own + 1 + degree, carried)  # These rows copy neighbours' demands.
+        # The rows of the stacked messages that hold the agents' own demands.
+        self.own = np.append(0, self._ends[:-1])
+        # The rows of the stacked messages that hold the total demand of a subtree.
+        self._behind = _ranges(self.own + 1, degree)
+        # The rows of the stacked messages that hold a copy of a neighbour's demand.
+        self._carried = _ranges(self.own + 1 + degree, carried)
         # Each agent sums a range of message rows to get the other agents' total demand. The range starts at
         # the agent's own demand, which is set to 0 first, so that the sum matches ``np.add.reduce`` bit for
         # bit.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
-        # ``squares`` sums an agent's penalties for inaccurate relaying over these ranges, which cover its
-        # message after its own demand. It sets the demand's last entry to 0 and starts the sum there.
+        # Each of these ranges covers the rows of one agent's message that follow its own demand. The method
+        # ``squares`` sums the penalties for inaccurate relaying over each range. It starts the sum one entry
+        # early, at the demand's last entry, which it sets to 0.
         self._flat = np.stack([self.own + 1, self._ends], axis=1).ravel()
         self._order = np.argsort(-degree, kind="stable")
         self._longer = [int((degree > p).sum()) for p in range(int(degree.max()))]

@@ -41,9 +41,9 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
             "rule": "counters",
             "tolerance": rng.choice((1e-1, 1e-2)) if n > 10 else rng.choice((1e-1, 1e-2, 1e-4)),
             "scale": 1.0 if public else None,
-            # Limit the rounds of slow runs. The plain variant takes a thousand rounds with 31 agents, and a
-            # ring of 100 takes two hundred to stop. A few dozen rounds test the message handling just as
-            # well.
+            # Cut slow runs short. The "plain" variant needs a thousand rounds with 31 agents, and a ring of
+            # 100 agents needs two hundred rounds to stop. A few dozen rounds test the message handling just
+            # as well.
             **({"max_rounds": rng.randint(5, 30)} if n > 31 or (variant == "plain" and n > 10) else {}),
         },
     }
@@ -60,8 +60,8 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
 def summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Check a simulated run, and describe each problem found: a wrong size of the spanning tree, an
-    inaccurate allocation or an early stop.
+    """Check a simulated run, and yield a message for each problem. The checks are that the agents report
+    the spanning tree's size correctly, that the allocation is accurate, and that no agent stops too early.
     """
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     depth = tree_depth(parts)
@@ -77,8 +77,8 @@ def summary(
 def free_summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Check a simulated asynchronous run, and describe each problem found: a wrong size of the spanning tree
-    or an inaccurate allocation.
+    """Check a simulated asynchronous run, and yield a message for each problem. The checks are that the
+    agents report the spanning tree's size correctly and that the allocation is accurate.
     """
     first, depth = next(iter(results.values())), tree_depth(parts)
     if first.agents != len(parts) or not depth <= first.diameter <= 2 * depth:

@@ -43,7 +43,8 @@ class GoodStatistics:
     low_min: float
     ratio: float  # the largest (high - low) / (high + low) of any agent's curvature range
     top: tuple[float, ...]  # the largest midpoints of the agents' curvature ranges, in descending order
-    others: float  # This is the sum of the midpoints of the other agents' curvature ranges.
+    # The sum of the midpoints of the other agents' curvature ranges.
+    others: float
     # Statistics of each tree neighbour's subtree: (sum of curvatures, number of agents, largest curvatures).
     # An agent's curvature is represented by the midpoint of its range.
     behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]
@@ -134,9 +135,9 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
     # The default price scale is the largest ratio of an agent's upper curvature bound to its weight, over
     # both capped and uncapped agents.
     delta = float(contract.get("delta", high * max(1.0 / scale, column.top[0] / cap)))
-    # An agent's contraction bound depends on its weight and on the ratio curvature midpoint / (weight * price
-    # scale). List (ratio, weight) for each agent whose weight is capped. All other agents have the same
-    # ratio, so one entry covers them.
+    # An agent's contraction bound depends on its weight w and on the ratio m / (w * price scale), where m is
+    # the midpoint of its curvature range. List (ratio, weight) for each agent whose weight is capped. All
+    # other agents have the same ratio, so one entry covers them.
     groups = [(mid / (cap * delta), cap) for mid in column.top[:capped]]
     if capped < len(column.top):
         groups.append((1.0 / (scale * delta), min(cap, scale * column.top[capped])))

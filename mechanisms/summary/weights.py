@@ -99,7 +99,8 @@ class Contribution:
 
     @property
     def maxima(self) -> tuple[float, ...]:
-        """This agent's curvature statistics, of which the agents compute the network-wide maxima.
+        """This agent's curvature statistics. The agents compute the maximum of each one over the whole
+        network.
 
         They are a flag for a non-separable utility, the upper curvature bounds, the negated lower bounds, and
         (high - low) / (high + low).
@@ -114,8 +115,8 @@ class Contribution:
 
     @property
     def middles(self) -> tuple[float, ...]:
-        """The midpoints of this agent's curvature ranges. The agents collect the largest ones in
-        the network.
+        """The midpoint of this agent's curvature range, for each good. The largest midpoints in the whole
+        network are collected over the spanning tree.
         """
         return tuple((0.5 * (self.low + self.high)).tolist())
 
@@ -193,7 +194,7 @@ class SummaryParameters:
 
     @property
     def guaranteed(self) -> bool:
-        """Whether convergence and the accuracy of the final allocation are proved."""
+        """Whether these parameters guarantee convergence and an accurate final allocation."""
         return self.limit < 1.0 or (self.bounded and self.limit == 1.0)
 
     def bound(self, diameter: int) -> float:
@@ -288,7 +289,8 @@ def foreseen(
 
 
 def _joined_bounds(joined: Utility, agents: int, rules: Mapping[str, Any]) -> tuple[Matrix, Matrix]:
-    """Return ``low`` and ``high`` of every agent's ``Contribution``, with one row per agent.
+    """Return all agents' lower and upper curvature bounds (``low`` and ``high`` of ``Contribution``), with
+    one row per agent.
 
     Args:
         joined: all agents' utilities, from ``_join_quadratics``.
@@ -316,7 +318,7 @@ def _shared_terms(
         largest=tuple(map(tuple, largest.T.tolist())),
         agents=len(low),
         diameter=diameter,
-        # The remaining fields are placeholders, on which the shared parameters do not depend.
+        # The remaining fields are placeholders. They do not affect the parameters that all agents share.
         depth=1,
         root="",
         first="",

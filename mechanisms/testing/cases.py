@@ -1,4 +1,4 @@
-"""Check that a mechanism behaves the same whatever units measure the goods and the money.
+"""Check that a mechanism's behaviour does not depend on the units in which goods and money are measured.
 
 A problem with a known answer is run in several units. The allocations, the results of the checks and the
 numbers of rounds are compared.
@@ -29,7 +29,7 @@ _ROUNDS_FACTOR = 1.5
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """A problem with a known answer that can be stated in any units.
+    """A test problem with a known answer. The problem can be stated in any units of measurement.
 
     Attributes:
         name: the subject of the report.
@@ -94,7 +94,7 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         runs.append(_Run(units, taxes, verdicts, result.rounds))
     for other in runs[1:]:
         _compare(runs[0], other, worst)
-    # Skip checks that need more finished runs than there are. Of the six checks, the first needs none and the
+    # Skip a check if too few runs have finished. Of the six checks, the first needs no finished run and the
     # next two need one. The last three compare runs in different units, so they need two.
     checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]
     findings = (
@@ -115,7 +115,9 @@ class _Run:
 
 
 def _errors(case: Case, result: Result, amount: float) -> list[tuple[str, float, list[float]]]:
-    """Return each agent's relative error, and its allocation in the units of the known answer."""
+    """Compare each agent's allocation with the known answer. Return (agent, relative error, allocation),
+    with the allocation converted to the units of the answer.
+    """
     largest = max(float(np.abs(values).max()) for values in case.answer.values())
     errors = []
     for agent, expected in case.answer.items():

@@ -163,7 +163,7 @@ def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Findi
             belief = learning.update(_copied(said))
             for j, promised in spread.items():
                 off = float(np.abs(belief[j] - said[j]).max())
-                # Allow 1e-9 for rounding, since some dynamics keep running sums over many rounds.
+                # Allow 1e-9 for rounding, since some learning rules accumulate sums over many rounds.
                 excess = off - promised - 1e-9 * float(np.abs(said[j]).max())
                 worst.see(
                     excess if promised >= 0 else float("inf"),

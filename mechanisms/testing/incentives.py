@@ -81,7 +81,9 @@ def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Mat
 
 
 def best_response(instance: Instance) -> Finding:
-    """Check that no message beats an agent's best response, at random messages of the other agents."""
+    """Check that no message gives an agent a higher payoff than its best response. The other agents send
+    random messages.
+    """
     worst = WorstCase()
     for salt, scale in ((110, 1.0), (111, 0.1)):
         profile = instance.random(salt, scale)

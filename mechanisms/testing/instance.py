@@ -27,7 +27,7 @@ Draw = Callable[[AgentId, np.random.Generator], Matrix]
 
 
 class TrackedMessages(Mapping[AgentId, Matrix]):
-    """An agent's inbox that records any attempt to read a non-neighbour's message.
+    """An inbox that records every attempt by its agent to read a non-neighbour's message.
 
     Such a read would raise KeyError in a run. Here it succeeds, so that only the check "distributed" fails.
 

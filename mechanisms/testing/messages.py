@@ -142,7 +142,7 @@ def refuses_others(instance: Instance) -> Finding:
             for words, body in _no_messages(instance.contracts[j].opening()):
                 try:
                     accepted = instance.contracts[i].accepts(body, j)
-                except Exception as error:  # in a real run, this exception would reach the agent's runtime
+                except Exception as error:  # a validator must reject a bad message without raising
                     worst.count(f"{i}.accepts raises {type(error).__name__} ({error}) on {words} from {j}")
                     continue
                 if accepted:

@@ -123,8 +123,8 @@ def residuals(instance: Instance) -> Finding:
 
 
 def spreads(instance: Instance) -> Finding:
-    """Check the mechanism's ``spread`` method. Agents that learn from past messages use it to measure how
-    much those differ from the latest messages.
+    """Check the mechanism's ``spread`` method, which measures how much past messages differ from the
+    latest ones. Agents use it if their learning rule depends on past messages.
 
     If one agent's messages vary, the largest spread must be positive and proportional to the variation.
 

@@ -30,7 +30,8 @@ def _count_needs(spec: Scenario, size: ProblemSize) -> tuple[int, int, int]:
     """
     if not size.private and (draw := spec.environment.draw) is not None:
         needs = draw.agents * draw.each[0]
-        return min(draw.links, needs) // 2, needs, needs * draw.each[0]  # some links are never drawn
+        # Halve the number of links, because random sampling leaves some links unused.
+        return min(draw.links, needs) // 2, needs, needs * draw.each[0]
     counts = [len(own["needs"]) for own in size.private.values()]
     links = sum(len(own["holds"]) for own in size.private.values())
     return links, sum(counts), sum(count**2 for count in counts)

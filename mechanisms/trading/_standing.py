@@ -15,8 +15,9 @@ if TYPE_CHECKING:
 
 
 class NeedsAdapter(StandingAdapter):
-    """The adapter that runs the bandwidth mechanisms in a standing network. The links that each member may
-    need are public, because they determine the communication graph.
+    """The adapter that runs the bandwidth mechanisms in a standing network, whose members stay online and
+    decide repeatedly. The links that each member may need are public, because they determine the
+    communication graph.
 
     An owner's input selects the links that it needs now; by default all of them.
     """

@@ -1,4 +1,5 @@
-"""The trading post protocol: bids and prices alternate until no agent can gain, and all stop together.
+"""The trading post protocol. Rounds of bids alternate with rounds of prices until no agent can gain by
+changing its bids. All agents then stop in the same round.
 
 A link is held by a separate agent or by one of its users. The holder receives only the bids on its own links.
 Each bidder knows the links that it needs and their holders.
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TradingPostResult:
-    """One agent's result of a trading post.
+    """The result that one agent obtains from a run of the trading post mechanism.
 
     Attributes:
         allocation: (u_i,), the amount of each needed link; () for an agent that only holds links.

@@ -150,7 +150,7 @@ class LinkBidder:
             self._close(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
         self._last = self._seen(grants)
         prices = {j: grants[j][0] for j in self._links}
-        if not any(prices.values()):  # honest links never make all prices zero
+        if not any(prices.values()):  # all prices are zero only if some link's manager is dishonest
             prices = dict.fromkeys(prices, 1.0)
         if self._best:
             self._approach(prices)

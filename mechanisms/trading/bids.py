@@ -22,8 +22,8 @@ TOKEN = 1e-12
 # The best-response search runs over z = logit(bandwidth / link capacity), and this constant limits |z|.
 # Beyond it, the bandwidth is effectively zero or the whole capacity.
 FAR = 700.0
-# The finite stand-in for a power that overflows. Adding such values, or multiplying two of them, still gives
-# a finite number.
+# The finite value that replaces ``base ** exponent`` if that overflows. Adding such values, or multiplying
+# two of them, still gives a finite number.
 _HUGE = 1e150
 
 
@@ -119,7 +119,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
     low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
-        left = least / (1.0 + math.exp(z))  # what remains of the smallest link after the agent's purchase
+        left = least / (1.0 + math.exp(z))  # the smallest link's supply minus what the agent buys
         amount = least / (1.0 + math.exp(-z))
         terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
         top = max(terms)

@@ -219,8 +219,9 @@ class Bandwidth(Environment):
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
 
     def why_indivisible(self, game: Game) -> str:
-        """Explain why link capacities cannot be divided among the components of a partitioned network. Each
-        link already serves only the component of its managing agent.
+        """Return the reason why link capacities cannot be divided among the components of a partitioned
+        network. The reason is that a link can be used only in the component that contains its managing
+        agent.
         """
         return "a link already serves only the component of the agent that holds it"
 

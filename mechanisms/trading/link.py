@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 # The rounding error allowed when checking that a bid's cost is within the bidder's budget of 1.
 BUDGET = 1e-9
-# Each bid carries a weight for the link's price update, and bids with a weight below this limit are rejected.
-# A bidder's weights add up to 1 over its links, so an honest bidder would reach the limit only with half a
-# million links.
+# The smallest weight that a bid may carry; the link uses this weight in its price update. A bidder's weights
+# add up to 1 over its links, so an honest bidder's weights get this small only if it needs half a million
+# links.
 LIGHTEST = 1e-6
 LARGEST = 1e145
 
@@ -122,7 +122,9 @@ class LinkMarket:
         # asynchronous mode the link may read that bid again later, so recognise it by its content.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
-            self._price = self._paid  # first bids precede any price, so start from the price that they imply
+            # The first bids arrive before the link has posted a price, so start from the price that those
+            # bids imply.
+            self._price = self._paid
         elif bids:
             self._price = self._rule.next(self._price, self._paid, wanted)
             if self._lasting:
@@ -227,7 +229,7 @@ class HostedLinks:
 
     @property
     def prices(self) -> dict[str, float]:
-        """Each link's price one round before the latest bids. The prices lag because the outcome of the
+        """Each link's price in the previous bidding round. The prices lag because the outcome of the
         latest round is not yet fully known.
         """
         return {name: link.was for name, link in self._links.items()}

@@ -1,4 +1,4 @@
-"""The mechanism class for the augmented trading post."""
+"""The class that makes the augmented trading post available as a mechanism in scenarios."""
 
 from __future__ import annotations
 
@@ -27,9 +27,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# A limit that keeps prices from overflowing. Prices depend on capacity^(1 - rho), where rho is the welfare
-# exponent. The logarithm of this quantity may be at most LARGEST, so that sums and squares still fit into a
-# double.
+# Prices depend on capacity^(1 - rho), where rho is the welfare exponent. This constant limits the logarithm
+# of that quantity, so that prices and their sums and squares do not overflow.
 LARGEST = 300.0
 # The welfare exponent rho must stay at least this far below 1. Demand is price^(-1 / (1 - rho)), which would
 # otherwise leave the range of doubles in the early rounds.
@@ -104,8 +103,8 @@ class TradingPost(Mechanism):
         # exponent. To avoid underflow, require rho to be further from 1 when the users' needs differ widely.
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
-        # The overflow check must cover bandwidths as small as a link's capacity divided by the number of
-        # agents.
+        # An agent's bandwidth can be as small as a link's capacity divided by the number of agents, so check
+        # that value for overflow too.
         largest = max(max(logs), math.log(len(graph)) - min(logs))
         if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
             low = 1.0 - LARGEST / largest
@@ -119,7 +118,7 @@ class TradingPost(Mechanism):
     checks = later("vicinal.mechanisms.trading.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
-        """Recompute the agents' results and evaluate the checks again."""
+        """Verify a recorded run: recompute the agents' results, and repeat the mechanism's checks."""
         from vicinal.mechanisms.trading._recompute import recompute
 
         yield compare_fields(evidence.results, recompute(evidence))

@@ -157,7 +157,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
                 min(0.7, 5.0 * power),
                 worth,
                 np.bincount(who, need * step[what]),
-            ),  # limit the fall of each agent's total price, to which its demand is very sensitive
+            ),  # an agent's demand is very sensitive to its total price, so limit how far that price falls
         ]
         length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
         prices, slack = prices + length * step, slack + length * change

@@ -20,8 +20,8 @@ from vicinal.mechanisms.trading.bids import raised
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Thresholds for setting an underused link's price to 0. More than the fraction SLACK of its capacity must be
-# unused, and every bidder must spend less than WORTHLESS on it.
+# A link's price is set to 0 if two conditions hold: the unused fraction of its capacity exceeds SLACK, and
+# every bidder spends less than WORTHLESS on it.
 SLACK, WORTHLESS = 1e-6, 1e-9
 # Demand for a zero-price link may exceed its capacity by this fraction. Without this margin, rounding could
 # make an exactly full link refuse its users.
@@ -79,7 +79,7 @@ class Response:
 
     def __init__(self, supply: float, power: float, relaxation: float = 1.0) -> None:
         self._supply, self._relaxation = supply, relaxation
-        self.memory: tuple[float, ...] = (0.0,)  # the link's last price before it became free
+        self.memory: tuple[float, ...] = (0.0,)  # the link's last price before its price fell to 0
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """Return the next price; see ``Rule.next``."""
@@ -173,8 +173,8 @@ class Curvature:
 
 
 def _side(total: float, cost: float, slope: float) -> tuple[float, float]:
-    """Predict how the total price of a bidder's links changes with this link's price. The prediction is
-    linear; return its intercept and slope.
+    """Model the total price of all links that a bidder needs as a linear function of this link's price.
+    Return the intercept and the slope.
 
     They are P - q / w and 1 / w, for the total price P, the link's previous price q and the bid's weight w.
     The cost of the bid is q / P.

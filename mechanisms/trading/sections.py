@@ -1,4 +1,4 @@
-"""The section [mechanism] of a trading post."""
+"""The [mechanism] section of a scenario that runs the trading post."""
 
 from __future__ import annotations
 

@@ -65,8 +65,9 @@ class Account:
         self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.size > 0)
 
     def block(self, number: int) -> None:
-        """Set the usage limit to zero in the last few intervals up to ``number``. If an earlier ledger was
-        lost, the member may have voted on those intervals, and it no longer knows the resulting limits.
+        """Set the usage limit to zero in interval ``number`` and the few before it. This is a precaution
+        against a lost ledger: the member may have voted on these intervals, but no longer knows the
+        resulting limits.
         """
         self._limits.blocked = sorted({*self._limits.blocked, *range(number - KEPT + 1, number + 1)})
 
@@ -76,15 +77,16 @@ class Account:
         """
         self._config = config
         if number >= config.first_decision:
-            # Before a restart, the member may already have offered its former fallback share for reallocation
-            # in this decision. In that case, lower the share only from the next decision on.
+            # The member may have joined this decision before it restarted, and offered its old fallback share
+            # for reallocation. In that case, lower the share only from the next decision on.
             first = number + 1 if number in self._limits.decided else number
             self._limits.cap_fallback(first, config.fallback_of(self._ledger.member))
         self._reschedule()
 
     def recall(self, number: int) -> None:
-        """Put the ledger's usage limits for this decision and the few before it back into the device's
-        schedule. Their intervals occur again if the clocks were set back.
+        """Restore the usage limits of this decision and the few before it from the ledger into the
+        device's schedule. This matters if the clocks were set back, because past intervals then occur
+        again.
         """
         numbers = [k for k in range(number - KEPT + 1, number + 1) if k not in self._limits.decided]
         entries = filter(None, map(self._ledger.get, numbers))
@@ -92,8 +94,8 @@ class Account:
         self._reschedule()
 
     def release_reserve(self, number: int) -> None:
-        """Reduce the capacity reserved for this member to its current fallback share, once neither its
-        device nor a decision can still be using an earlier, larger share.
+        """Reduce the capacity reserved for this member to its current fallback share. Do nothing while the
+        member's device or a decision may still be using an earlier, larger share.
         """
         first, share = change = self._limits.fallbacks[-1]
         if number > first and self.sender.acknowledged and change == self._stored_fallback:
@@ -155,7 +157,9 @@ class Account:
             self._flush_input()
 
     def close(self) -> None:
-        """Submit any input that is still waiting to be written."""
+        """Start writing the latest update of the private input to the ledger, unless that write has
+        already begun.
+        """
         if self.state.update is not self._submitted_input:
             self._flush_input()
 
@@ -173,7 +177,9 @@ class Account:
         self.store(None, finish)
 
     def store(self, decision: Decision | None, done: Done | None = None) -> None:
-        """Write the current state and optionally a decision. Then call ``done`` with the error or None."""
+        """Write the member's state to the ledger, together with ``decision`` if one is given. Then call
+        ``done`` with the error, or with None on success.
+        """
         self.state.revision = self.sender.schedule.revision
         fallback = self._limits.fallbacks[-1]
         concluding = {decision.number} if decision and decision.status != "unconfirmed" else set()

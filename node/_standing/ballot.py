@@ -43,7 +43,8 @@ class Veto(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Renewal:
-    """A confirmed result, which the same participants can reuse while their inputs stay the same.
+    """The result of a confirmed decision. Later decisions can reuse it as long as the participants and
+    their inputs do not change.
 
     Attributes:
         token: a random number that identifies the decision.
@@ -100,7 +101,9 @@ class Ballot:
         self._readings: deque[float] = deque(maxlen=_READINGS)
 
     def release(self, veto: Veto | None) -> None:
-        """End the pause before the vote. The member votes for the decision, unless ``veto`` is given."""
+        """Let the paused protocol proceed to the vote. The member votes in favour of the decision, unless
+        ``veto`` is given.
+        """
         self.paused, self.veto = False, veto
 
     def run(self, agent: AgentConfig, resume: Any = None) -> Protocol:
@@ -139,8 +142,9 @@ class Ballot:
         clocks = Terms(maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock()))
         token, absent, highest, negated_lowest = census.maxima
         roll = RollCall(tree.agents, pool.sums, terms)
-        # Matching names do not prove that all members are present. If any participant has an absent
-        # neighbour, that may be a new member that this member's network file does not list yet.
+        # Even if the participants are exactly the members listed in the local network file, there may be a
+        # new member that the file does not list yet. So also require that no participant has an absent
+        # neighbour.
         everybody = not absent and census.sums[0] == sum(map(_hash_name, config.neighbours))
         self._check_participants(roll, complete=everybody)
         self.has_room = everybody and config.describe_excess(claims.sums) is None
@@ -191,8 +195,8 @@ class Ballot:
     def _vote(
         self, member: str, roll: RollCall, proposal: Proposal, clocks: Terms
     ) -> Generator[Say, Heard, tuple[list[str], dict[str, Any]]]:
-        """Run the vote. Return the reasons to reject the decision and the measurements behind them, which
-        are the same at all participants.
+        """Run the vote, and return any reasons to reject the decision together with the supporting
+        measurements. All participants get the same result.
         """
         config = self._config
         _, (terms, votes, clocks) = yield from _aggregate(
@@ -236,5 +240,7 @@ def _hash_name(member: str) -> int:
 
 
 def _as_stored(data: object) -> Any:
-    """Return JSON data as the ledger will restore it, with lists for tuples."""
+    """Return the data in the form that it will have when it is read back from the ledger. Tuples become
+    lists.
+    """
     return json.loads(json.dumps(data))

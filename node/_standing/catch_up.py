@@ -1,4 +1,4 @@
-"""Learn the outcomes of unconfirmed decisions from neighbours who took part in them."""
+"""Ask the neighbours for the outcome of a vote if this member took part in it but never learnt the result."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ _HALF = MOST_QUERIES // 2
 
 
 class CatchUp:
-    """The ledger lookups with which a member asks its neighbours for the outcomes of votes that it missed,
-    and answers their queries in turn.
+    """A helper for exchanging missed outcomes of votes with the neighbours. It uses the member's ledger to
+    choose which decisions to ask about, and to answer the neighbours' queries.
     """
 
     def __init__(self, ledger: Ledger) -> None:
@@ -55,6 +55,7 @@ class CatchUp:
         return replace(decision, status="fallback", reason=reason, verdict=outcome.verdict)
 
     def _find(self, number: int, name: str) -> Decision | None:
-        # Compare the id too: each part of a partitioned network makes its own decision with this number.
+        # The number alone does not identify a decision, because each part of a partitioned network makes its
+        # own decision under the same number. So compare the id too.
         decision = self._ledger.get(number)
         return decision if decision is not None and decision.id == name else None

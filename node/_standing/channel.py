@@ -1,5 +1,5 @@
-"""A member's communication with its neighbours. It persists across decisions, whereas each decision gets a
-new protocol driver.
+"""The channel through which a member communicates with its neighbours. One channel serves all decisions,
+and it creates a new protocol driver for each.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def map_topics(network: str, member: str, neighbours: Iterable[str]) -> dict[str, str]:
-    """Return topic -> sender for every topic that a member reads."""
+    """Return the topics that a member subscribes to, each mapped to the member that publishes on it."""
     senders = {topics.status(network, member): member}
     for j in neighbours:
         names = topics.status(network, j), topics.say(network, j), topics.to(network, j, member)
@@ -34,7 +34,7 @@ def map_topics(network: str, member: str, neighbours: Iterable[str]) -> dict[str
 
 
 class Channel:
-    """The filter between the broker and the driver of the current decision.
+    """A filter that selects which messages from the broker reach the protocol driver of the current decision.
 
     The driver receives a neighbour's messages only after that neighbour has announced the same message
     format, rules and decision number, and that it knows of the edge. Any other neighbour is merely absent.
@@ -67,7 +67,8 @@ class Channel:
         self.neighbours: tuple[str, ...] = ()
         self._compatible: set[str] = set()
         self._mismatches: dict[str, str] = {}
-        # Announcements of the next decision, from neighbours whose clocks are slightly ahead.
+        # Status messages that already belong to the next decision. They come from neighbours whose clocks are
+        # slightly ahead.
         self._ahead: dict[str, wire.Announcement] = {}
         # Messages that arrived before their sender announced that it takes part in this decision.
         self._early: dict[str, deque[tuple[str, bytes]]] = defaultdict(lambda: deque(maxlen=2))
@@ -176,7 +177,9 @@ class Channel:
         self._on_problem(subject, self._mismatches.get(neighbour))
 
     def _is_latecomer(self, neighbour: str) -> bool:
-        """Return whether readmitting this neighbour would abort a vote that is already under way."""
+        """Return whether this neighbour was excluded and the vote has already begun. Readmitting the
+        neighbour would then abort the vote.
+        """
         ballot = self.driver.ballot
         return ballot is not None and ballot.voted and neighbour in self.driver.neighbours.absent
 
@@ -200,7 +203,7 @@ class Channel:
             self._drive(self.driver.tick, now)
 
     def resume(self) -> None:
-        """Resume the protocol after ``Ballot.release`` has ended its pause before the vote."""
+        """Resume the protocol, which pauses before the vote. Call ``Ballot.release`` first."""
         self._drive(self.driver.keeper.advance)
 
     def _drive(self, action: Callable[..., None], *arguments: Any) -> None:

@@ -1,4 +1,6 @@
-"""The configuration that all members of a standing network share, called its public terms."""
+"""The configuration that all members of a standing (long-running) network share. It is also called the
+network's public terms.
+"""
 
 from __future__ import annotations
 

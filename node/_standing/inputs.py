@@ -1,4 +1,6 @@
-"""An update that a member's owner makes to its private input, with an optional tag and expiry time."""
+"""Updates to a member's private input. The member's owner makes them, and can give each a tag and an
+expiry time.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ _LATEST = 1e11
 
 @dataclass(frozen=True, slots=True)
 class InputUpdate:
-    """Values that override keys of the private input file.
+    """An update to a member's private input. Its values override those in the member's private file.
 
     Attributes:
         values: the keys and their new values, as JSON data.
@@ -56,12 +58,16 @@ class InputUpdate:
         return {**self.values, "tag": self.tag, "expires": self.expires}
 
     def applies_at(self, start: float) -> bool:
-        """Return whether the update is valid for a decision that applies from this Unix time."""
+        """Return whether the update is still valid at ``start``, the Unix time at which a decision takes
+        effect.
+        """
         return start < (math.inf if self.expires is None else self.expires)
 
 
 def _copy_value(key: str, value: object) -> Any:
-    """Return a value as the ledger will restore it. NumPy values become lists and numbers."""
+    """Return a value in the form that it will have when it is read back from the ledger. NumPy values
+    become lists and numbers.
+    """
     try:
         return json.loads(json.dumps(value, default=lambda array: array.tolist()))
     except (AttributeError, TypeError, ValueError, RecursionError):

@@ -168,7 +168,8 @@ class Ledger:
         uri = ":memory:" if self.path is None else f"{self.path.absolute().as_uri()}?mode={mode}"
         connection = sqlite3.connect(uri, uri=True, check_same_thread=False)
         connections.callback(connection.close)
-        connection.execute("PRAGMA cache_size = -128")  # in KiB; a member rarely reads old decisions
+        # A cache of 128 KiB is enough, because a member rarely reads old decisions.
+        connection.execute("PRAGMA cache_size = -128")
         return connection
 
     def _create(self, identity: Mapping[str, Any]) -> None:

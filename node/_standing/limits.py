@@ -11,9 +11,9 @@ if TYPE_CHECKING:
     from vicinal.node._standing.pool import Vector
     from vicinal.node._standing.schedule import Steps
 
-# The number of intervals whose decisions a device's schedule covers: the next, the current and the two before
-# it. The previous interval is needed by a device whose clock is behind. The one before that is needed because
-# its limit still applies as an upper bound at the start of the previous interval (the guard time).
+# A device's schedule covers this many intervals: k - 2 to k + 1, where k is the current one. A device whose
+# clock is behind needs interval k - 1. Interval k - 2 is needed because its usage limit remains an upper
+# bound during the first seconds of interval k - 1 (the guard time).
 KEPT = 4
 
 

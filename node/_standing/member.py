@@ -53,7 +53,8 @@ def write_inline(job: Callable[[], None], done: Done) -> None:
 
 
 class Member:
-    """A state machine that makes one decision per interval with its neighbours.
+    """One member of a standing network, as a state machine. In each time interval, it makes one joint
+    decision with the other members.
 
     Subscribe to ``subscriptions()``, pass messages to ``deliver``, and call ``tick`` at ``deadline``. Any
     call and any completed write can change the deadline. Use one thread. Callbacks may call the member; the
@@ -130,7 +131,9 @@ class Member:
 
     @property
     def reserved(self) -> Vector:
-        """The largest fallback share of this member that its device or a decision may still be using."""
+        """The capacity reserved for this member. It is the largest of the member's current and earlier
+        fallback shares that its device or a decision may still be using.
+        """
         return self._account.state.reserved
 
     @property
@@ -145,7 +148,7 @@ class Member:
         return max(now, min(due, self._participation.deadline) if self._participation else due)
 
     def subscriptions(self) -> list[str]:
-        """Return the topics to subscribe to. They can change with ``reload``."""
+        """Return the topics to subscribe to. A call to ``reload`` can change them."""
         configs = [self.config, *(config for config, _ in self._pending_terms)]
         neighbours = {j for config in configs for j in config.neighbours.get(self.name, ())}
         return list(map_topics(self.config.name, self.name, sorted(neighbours)))
@@ -164,7 +167,9 @@ class Member:
         self._handle(lambda: self._channel.driver.reconnected())
 
     def acknowledge(self, schedule_id: str) -> None:
-        """Record that the device holds this schedule. Only the id of the newest schedule counts."""
+        """Record that the device has received the schedule with this id. An id other than that of the
+        newest schedule is rejected.
+        """
 
         def record() -> None:
             if reason := self._account.sender.acknowledge(schedule_id):
@@ -241,8 +246,8 @@ class Member:
         self._busy = True
         try:
             while self._events:
-                # Check the time first, so that the member never votes on a decision after the interval to
-                # which it applies has begun.
+                # Check the time before handling the event, so that the member never votes on a decision whose
+                # interval has already begun.
                 number = self.config.number_at(self._clock.wall())
                 if number != self._clock.number and not self._closed:
                     self._begin(number)
@@ -296,7 +301,9 @@ class Member:
             self.config, self._pool = self._pending_terms.pop(0)
         irregularity = clock.advance(number, self.config)
         if irregularity and account.is_new and clock.began - clock.created < 3 * self.config.interval:
-            account.block(number)  # the clock may have been wrong when the ledger was created
+            # The clock may have been wrong when the ledger was created, so the usage limits may have been set
+            # to zero for the wrong intervals. Set them to zero for the current ones too.
+            account.block(number)
         account.begin(self.config, number)
         self._participation = self._enter(number, irregularity)
         self._channel.begin(self.config, number, self._participation.ballot if self._participation else None)
@@ -329,7 +336,8 @@ class Member:
                 return self._participate(blank, update)
             except (NoDecision, InputError) as error:
                 reason = str(error)
-            except Exception as error:  # a faulty utility function must not stop updates to the device
+            # A bug in a utility function must not stop the member from sending schedules to its device.
+            except Exception as error:
                 reason = f"the input could not be evaluated: {type(error).__name__}: {error}{locate(error)}"
         account.conclude(replace(blank, reason=reason), self._report)
         return None

@@ -1,5 +1,5 @@
-"""Carry out one decision's ledger writes, device updates and vote. Their order guarantees that the
-members' total use never exceeds the capacity.
+"""Carry out the steps of one decision: writing to the ledger, updating the device's schedule and voting.
+The order of these steps guarantees that the members' total use never exceeds the capacity.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.node._standing.decision import Decision
 
 DEVICE_SILENT = "this member's device has not acknowledged its schedule"
-# The maximum number of decisions that a member skips after it has repeatedly vetoed them.
+# A member that has vetoed several decisions in a row skips the next ones, but at most this many.
 _LONGEST_PAUSE = 16
 
 
@@ -45,8 +45,8 @@ class VetoBackoff:
         self._cause = ""
 
     def record(self, ballot: Ballot | None) -> None:
-        """Update the back-off for the decision that has just ended. The ballot is None if the member stayed
-        out.
+        """Update the back-off after a decision has ended. ``ballot`` is None if the member did not take
+        part in it.
         """
         if ballot is None:
             self._remaining = max(0, self._remaining - 1)
@@ -121,14 +121,17 @@ class Participation:
 
     def _prepare(self, decision: Decision) -> None:
         self.decision, self._stored, self._write_error = decision, False, None
-        # Stop waiting early enough for a veto to reach the other members. Once they know that the decision
-        # has failed, they can use their whole fallback shares.
+        # Stop waiting for the device and the ledger early enough for a veto to reach the other members in
+        # this interval. They can use their whole fallback shares only once they know that the decision has
+        # failed.
         timeout = min(acknowledgement_timeout(self._config), 0.75 * self._clock.remaining(self._config))
         self._veto_at = self._clock.monotonic() + timeout
         self._account.prepare(decision, partial(self._note_write, decision))
 
     def _note_write(self, decision: Decision, error: BaseException | None) -> None:
-        if decision is self.decision:  # otherwise the participants have changed since this write began
+        # Ignore an outdated write. A write becomes outdated if the participants change while it is in
+        # progress.
+        if decision is self.decision:
             self._stored, self._write_error = error is None, error
 
     def _vote_when_ready(self) -> None:
@@ -146,7 +149,9 @@ class Participation:
         return self.ballot.voted and self.ballot.veto is None
 
     def abandon(self, reason: str | None = None) -> None:
-        """Conclude the decision without the outcome of a vote, unless it is already concluded."""
+        """End the decision without knowing how the vote turned out. Do nothing if the decision has already
+        ended.
+        """
         if not self.concluded:
             decision = replace(self.decision, reason=reason or self._channel.explain_failure())
             self.conclude(decision if self._in_doubt else replace(decision, status="fallback"))

@@ -38,8 +38,8 @@ class NoDecision(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The numbers that one member contributes to network-wide sums and maxima, or the resulting totals.
-    The vectors must have the same lengths at all members.
+    """Numbers to be summed or maximised over all members. An instance holds either one member's
+    contribution or the network-wide result. The vectors must have the same lengths at all members.
     """
 
     sums: Vector = ()
@@ -48,7 +48,7 @@ class Terms:
 
 @dataclass(frozen=True, slots=True)
 class Occasion:
-    """What a member knows about a decision before it sends any message.
+    """The information that a member has at the start of a decision, before it exchanges any messages.
 
     Attributes:
         number: the decision's number. It applies from ``number * interval`` in Unix time.
@@ -114,8 +114,8 @@ class Verdict:
 
 
 class Bid(ABC):
-    """The mechanism-specific part of one decision at one member: it runs the mechanism and checks the
-    outcome.
+    """Base class for the object that runs the mechanism and checks its outcome, for one member in one
+    decision.
 
     Attributes:
         terms: its contribution to the roll call.
@@ -144,7 +144,9 @@ class Bid(ABC):
 
     @abstractmethod
     def judge(self, roll: RollCall, totals: Terms) -> Verdict:
-        """Check the mechanism's outcome, given the totals of all participants' ``Proposal.terms``."""
+        """Check the mechanism's outcome. ``totals`` holds the sums and maxima of the numbers that the
+        participants contributed in ``Proposal.terms``.
+        """
 
 
 class Pool(ABC):
@@ -166,7 +168,8 @@ class Pool(ABC):
 
     @abstractmethod
     def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
-        """Return the ``Bid`` that runs the mechanism for one decision, given a result of ``check_input``.
+        """Return the object (a ``Bid``) that runs the mechanism for one decision. ``checked`` is the
+        member's input, as returned by ``check_input``.
 
         Raises:
             NoDecision: if the member cannot take part with this input.

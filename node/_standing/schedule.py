@@ -86,9 +86,9 @@ class ScheduleSender:
         if not isinstance(schedule_id, str) or not (match := _ID.fullmatch(schedule_id)):
             return "malformed-acknowledgement"
         if (revision := int(match[1])) >= self.schedule.revision:
-            # The device holds a schedule from an earlier process and ignores lower revisions, so reissue the
-            # current schedule with a higher one. This happens if the ledger was lost and the clock was set
-            # back.
+            # The device holds a schedule that this member sent before it restarted. The device ignores lower
+            # revision numbers, so send the current schedule again with a higher number. This happens if the
+            # ledger was lost and the clock was set back.
             self._issue(self.schedule.steps, revision + 1)
         return "stale-acknowledgement"
 
@@ -97,7 +97,9 @@ class ScheduleSender:
         return max(0.0, now - self._waiting_since)
 
     def mark_sent(self, now: float, timeout: float) -> None:
-        """Set the retransmission timer, which slows down once the acknowledgement is ``timeout`` s late."""
+        """Set the timer for retransmitting the schedule. Retransmissions become less frequent after
+        ``timeout`` seconds without an acknowledgement.
+        """
         if self.acknowledged:
             self.deadline = math.inf
         else:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class DurableState:
-    """The state that is stored with every write to the ledger.
+    """The part of a member's state that must survive a restart. Every write to the ledger stores it.
 
     Attributes:
         limits: the recent limits and fallback shares.
@@ -48,7 +48,9 @@ class DurableState:
 
     @classmethod
     def load(cls, ledger: Ledger) -> DurableState | None:
-        """Return the stored state, or None for a new ledger. Raise ``LedgerError`` if it is damaged."""
+        """Return the stored state, or None for a new ledger. Raise ``LedgerError`` if the stored state is
+        corrupt.
+        """
         if not (data := ledger.load_state()):
             return None
         try:

@@ -1,4 +1,5 @@
-"""The messages that members exchange in addition to the rounds of a decision.
+"""The formats of the members' messages that are not part of a protocol round: status announcements, and
+queries and answers about earlier decisions.
 
 Each is a MessagePack map with the key ``wire``. Every future format must keep that key, so that members of
 different versions can name the mismatch.
@@ -86,7 +87,9 @@ def pack_catch_up(queries: Sequence[Decision] = (), answers: Sequence[Decision] 
 
 
 def unpack_catch_up(payload: bytes) -> tuple[Sequence[tuple[int, str]], list[Outcome]]:
-    """Return the queries as (number, id) and the outcomes. Raise ``Malformed`` or ``WireMismatch``."""
+    """Decode a message about earlier decisions into its queries and its reported outcomes. Each query is a
+    decision's (number, id). Raise ``Malformed`` or ``WireMismatch`` if decoding fails.
+    """
     message = _unpack(payload)
     if not _QUERIES(message.get("queries")) or not _OUTCOMES(message.get("outcomes")):
         raise Malformed("catch-up", "not a list of queries and a list of outcomes")

@@ -20,7 +20,8 @@ from vicinal.node.protocol.in_rounds import newest
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
-Setup = tuple[int, int, Any]  # The fields are the number of agents, the diameter and the input range.
+# What the agents learn before averaging: their number, the graph's diameter and the range of their inputs.
+Setup = tuple[int, int, Any]
 # The longest vector that can be averaged asynchronously without exceeding the message size limit. One message
 # may carry several arrays of this length: the minimum and maximum estimates of two rounds, the net value
 # transferred over a link, an average and the result.

@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 Edge = tuple[str, str]
 View = tuple[int, tuple[Edge, ...]]
 
-# An agent suspects that an edge is broken after this many of its own steps (ticks) without a message. Each
-# change to the set of bypassed edges adds this amount to the timeout, so edges that are merely slow are
-# eventually tolerated.
+# An agent suspects that an edge is broken after this many of its own steps (ticks) without a message. The
+# timeout grows by this amount whenever the set of bypassed edges changes, so an edge that is merely slow
+# eventually stops being suspected.
 PATIENCE = 40
 _VIEW = row(COUNT, many(row(ID, ID)))
 # A probe tests whether a silent neighbour can be reached by another path. Its fields are (probing agent,
@@ -160,8 +160,9 @@ def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig
                 if shared is None:
                     continue
                 fields = dict(zip(_SHARED, shared, strict=True))
-                # A finished, silent neighbour blocks this agent only if the stopping rule ended its run. If
-                # it merely reached max_rounds, this agent will reach that limit by itself.
+                # If the stopping rule ended a neighbour's run and that neighbour is now silent, this agent
+                # cannot proceed, so it adopts the neighbour's result. If the neighbour merely reached
+                # max_rounds, this agent can continue until it reaches that limit too.
                 blocked = fields["stopped"] is not None and monitor.is_silent(j)
                 if blocked or body is None or theirs != monitor.view:
                     result = ConsensusAgentResult(config.rules["primitive"], rounds=monitor.tick, **fields)

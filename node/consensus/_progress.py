@@ -26,11 +26,14 @@ Position = tuple[float, ...]
 # The agents check for progress after each observation interval. The first interval lasts this many rounds, or
 # more on graphs of large diameter.
 FIRST_INTERVAL = 256
-SAMPLES = 16  # An agent samples its iterate this many times in each observation interval.
-# Shrinking movement counts as progress. To qualify, the agents' iterates must travel less than this fraction
-# of the shortest distance travelled in any earlier observation interval.
+# An agent samples its iterate this many times in each observation interval.
+SAMPLES = 16
+# An iteration that slows down counts as making progress. The test is that the distance travelled by the
+# agents' iterates in an observation interval is below this fraction of the distance in every earlier
+# interval.
 SHRINKAGE = 0.7
-PATIENCE = 2  # The iteration has stalled after this many consecutive intervals without progress.
+# The iteration has stalled after this many consecutive intervals without progress.
+PATIENCE = 2
 # An iterate that moves less than these thresholds is assumed to move only by rounding error. ROUNDING_DRIFT
 # applies to its net displacement, and ROUNDING_PATH to the total distance travelled. Both are per round and
 # relative to the iterate's magnitude.
@@ -115,9 +118,9 @@ class Progress:
 
     @property
     def deciding(self) -> bool:
-        """Whether the agents decide in this round if the last observation interval showed progress.
+        """Whether this is the round in which the agents check the last observation interval for progress.
 
-        This is the round in which that interval's statistics have reached all agents.
+        By this round, that interval's statistics have reached all agents.
         """
         return self._round + 1 == self._start + self._hops
 
@@ -169,7 +172,7 @@ class ProgressMonitor:
     def __init__(self, *, enabled: bool, proved: bool = False) -> None:
         self._enabled, self._proved = enabled, proved
         self.position: Position = ()
-        self.progress = Progress(1, proved=proved)  # replaced once the diameter is known
+        self.progress = Progress(1, proved=proved)  # a placeholder until the graph's diameter is known
 
     def watch(self, rule: Factory, diameter: int, resume: Any = None) -> Protocol:
         """Wrap a stopping rule so that the agents also stop when their iteration has stalled."""

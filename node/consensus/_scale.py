@@ -1,4 +1,5 @@
-"""Make the stopping tolerance of averaging relative to the range of all agents' inputs. This is the default.
+"""Support for a relative stopping tolerance in averaging, which is the default. The tolerance is then a
+fraction of the range of all agents' inputs.
 
 Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
 Rounding errors then scale with the range too, even for inputs such as timestamps.

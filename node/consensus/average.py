@@ -38,7 +38,7 @@ class AverageResult:
     stalled: str | None = None
 
 
-# Limits that keep averaging from overflowing, which doubles do at 2^1024. Inputs above LARGEST_INPUT and
+# Doubles overflow at 2^1024, and these limits keep averaging below that. Inputs above LARGEST_INPUT and
 # received values above PLAUSIBLE are rejected. Honest messages always stay below PLAUSIBLE.
 LARGEST_INPUT = 2.0**960
 PLAUSIBLE = 2.0**1000

@@ -113,8 +113,8 @@ class _Search:
 
     def run(self, branches: int) -> tuple[tuple[int, int] | None, bool]:
         barred = 0
-        # Try to grow a closed set from each agent in turn, lowest degree first. Such agents yield small sets,
-        # and an agent that has been tried can be left out of later attempts.
+        # Try to grow a closed set from each agent in turn, lowest degree first. Agents of low degree yield
+        # small sets. Once an agent has been tried, later attempts can leave it out.
         for k in sorted(range(len(self.near)), key=lambda k: (self.near[k].bit_count(), k)):
             open_ = [(1 << k, barred)]
             while open_:
@@ -148,8 +148,9 @@ class _Search:
         """
         near, r, most = self.near, self.r, len(self.near) // 2
         while inside.bit_count() <= most:
-            # Choose where the search branches next: at the member with the most neighbours already barred
-            # from the set. Barring a few more forces all its other neighbours into the set.
+            # Branch next at the member that has the most neighbours already barred from the set. A member may
+            # have at most r - 1 neighbours outside the set, so barring a few more forces all its remaining
+            # neighbours into the set.
             forced, pressed, pressure = 0, -1, (-1, 0)
             for k in members(inside):
                 lost = (near[k] & barred).bit_count()

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 
 class DiameterTooSmall(AgentError):
-    """The graph's diameter exceeds the given one. The message names two agents that are too far apart."""
+    """The graph's diameter is larger than the user specified. The error message names two agents that are
+    too far apart.
+    """
 
 
 def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:

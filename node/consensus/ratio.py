@@ -1,4 +1,6 @@
-"""Running-sum ratio consensus: a mean that tolerates loss, delay, reordering, duplicates and state loss."""
+"""Compute the mean by ratio consensus with running sums. The algorithm tolerates lost, delayed, reordered
+and duplicated messages, and agents that lose their state.
+"""
 
 from __future__ import annotations
 

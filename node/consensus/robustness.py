@@ -51,7 +51,8 @@ def find_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> tuple[Cut | 
     return (tuple(agents[k] for k in members(first)), tuple(agents[k] for k in members(second))), True
 
 
-# Cached, because loading a scenario and its pre-run check test the same graph.
+# The result is cached, because the same graph is tested twice: when the scenario is loaded, and again before
+# the run.
 @lru_cache(maxsize=16)
 def _cut(near: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
     n = len(near)

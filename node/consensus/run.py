@@ -219,7 +219,7 @@ def extremum_so_far(say: Say) -> dict[str, float]:
 
 
 def known_so_far(say: Say) -> dict[str, float]:
-    """Return the number of agents whose values set flooding has delivered so far."""
+    """Return how many agents' values this agent has received so far during set flooding."""
     return {"known": float(len(say.snapshot[0]))}
 
 

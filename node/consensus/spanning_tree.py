@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 Numbers = tuple[float, ...]
-Partial = tuple[Numbers, ...]  # Each coordinate's exact sum is stored as non-overlapping doubles.
+# Each coordinate's exact sum is stored as non-overlapping doubles.
+Partial = tuple[Numbers, ...]
 # What an agent tells its parent about its subtree: (sums, maxima, largest values of each input list, number
 # of agents, height, diameter).
 Account = tuple[Partial, Numbers, Partial, int, int, int]
@@ -169,8 +170,8 @@ def convergecast(
             kind="tree",
             accepts=accepts,
             snapshot=(round_, root, hops, parent, ready, children, down),
-            # Declare for how many rounds this agent may be skipped if its neighbours repeat their messages.
-            # Repeated messages do not change its state before the final round.
+            # Before the final round, this agent's state does not change while its neighbours repeat their
+            # messages. Tell the caller for how many such rounds it need not run this agent.
             steady=down[2] - round_ - 1 if down is not None and ready is not None else _LONG,
         )
         round_ += 1 + heard.skipped

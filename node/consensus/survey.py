@@ -1,4 +1,5 @@
-"""Discovery: learn all agents, their distances and the next hops from messages between neighbours.
+"""Graph discovery. By exchanging messages with its neighbours, each agent learns the ids of all agents,
+its distance to each, and the next hop towards each.
 
 This is a distance-vector protocol in which each agent sends each id exactly once. It terminates exactly,
 without a bound on the diameter.
@@ -16,7 +17,8 @@ if TYPE_CHECKING:
 
 
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
-# invented ids. A real network of this size would need as many processes, or tens of gigabytes in one.
+# invented ids. A real network of this size would need a million processes, or tens of gigabytes of memory in
+# a single process.
 MOST_AGENTS = 1 << 20
 _ID_LENGTHS = frozenset(range(1, 65))
 
@@ -26,7 +28,9 @@ def _are_ids(ids: object) -> bool:
     return type(ids) is tuple and set(map(type, ids)) <= {str} and _ID_LENGTHS.issuperset(map(len, ids))
 
 
-_NEWS = row(_are_ids, integer(0, 2**64))  # newly seen ids, and the largest known eccentricity
+# A discovery message holds the agent ids that its sender has just learnt, and the largest eccentricity that
+# the sender knows of.
+_NEWS = row(_are_ids, integer(0, 2**64))
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:

@@ -19,7 +19,9 @@ _DEGREE = row(COUNT, ID)
 
 
 class NotRobust(AgentError):
-    """The graph cannot tolerate the declared number of Byzantine agents. The message names a cut."""
+    """The graph cannot tolerate the declared number of Byzantine agents. The error message names a cut of
+    the graph that proves this.
+    """
 
 
 def degree_condition(

@@ -253,7 +253,7 @@ class Agent:
     # Subscriptions and announcements
 
     def subscriptions(self) -> dict[str, AgentId]:
-        """Return topic -> publisher for every topic that this agent subscribes to."""
+        """Return the topics that this agent subscribes to, each mapped to the agent that publishes on it."""
         wanted = {self.announcer.topic: self.id}
         for j in self.neighbours.everybody:
             wanted[topics.status(self.run, j)] = j
@@ -279,8 +279,8 @@ class Agent:
         self.keeper.resume(self.clock())
 
     def live_with(self, names: frozenset[AgentId]) -> None:
-        """Tell the failure detector which agents it need not suspect when they are silent. They run in this
-        process, and no faults are injected on the links to them.
+        """Tell the failure detector not to suspect the agents in ``names`` when they are silent. These
+        agents run in this process, and no faults are injected on the links to them.
         """
         now = self.clock()
         self.neighbours.liveness.live_with(names, now)
@@ -294,15 +294,15 @@ class Agent:
         self.announcer.tell()
 
     def rise(self, above: int) -> None:
-        """Raise this process's incarnation (restart) number to more than ``above``. If several processes
-        claim to run the same agent, neighbours accept only the one with the highest number.
+        """Increase this process's incarnation (restart) number so that it exceeds ``above``. If several
+        processes claim to run the same agent, neighbours accept only the one with the highest number.
         """
         # The incarnation (restart) number must fit in a message header, so cap it. If two processes run this
         # agent and both reach the cap, neighbours accept both.
         self.incarnation = min(above + 1, COUNT_LIMIT - 1)
         self.memory.live(self.incarnation)
         if self.state is JOINING:
-            # Another process has run this agent, and this process does not know which messages it sent.
+            # Another process has been running this agent, and the messages that it sent are unknown here.
             # Recover as if the agent had lost its state.
             self.amnesic = self.forgot = True
             self.telemetry = Telemetry(self.run, self.id, self.incarnation, self._part.record_every)
@@ -326,13 +326,16 @@ class Agent:
             ContractMismatch: if a neighbour uses different rules.
         """
         if not payload or self.quitted:
-            return  # a retained status was cleared, or this agent has left the run
+            # Ignore an empty payload, which only clears a retained status. Ignore every status once this
+            # agent has left the run.
+            return
         try:
             heard = status.read(payload)
         except Malformed as error:
             return self.reject(error.kind)
         if heard.seal != self._part.seal:
-            return self.reject("foreign-run")  # retained by the broker from an earlier run with the same id
+            # The broker has retained this status from an earlier run that had the same run id.
+            return self.reject("foreign-run")
         if src == self.id:
             if self.announcer.echo(heard):
                 self.start_when_ready()
@@ -372,8 +375,8 @@ class Agent:
                 return self.reject("stale-epoch")
             known.speaks(src, message.epoch)
             if self.amnesic:
-                # The neighbour has restarted the computation, but do not join it. This agent has lost its
-                # state, and is about to make all agents start over anyway.
+                # Do not join the computation that the neighbour has restarted. This agent has lost its state,
+                # and is about to make all agents start over anyway.
                 return self.reject("stale-epoch")
             if not self.may_restart(src):
                 return None
@@ -396,7 +399,8 @@ class Agent:
             # restart.
             self.conversation.close()
             self.conversation = self._converse(self.epoch)
-            # discard messages from excluded neighbours; the other neighbours will retransmit theirs
+            # Discard all received messages, because some may come from excluded neighbours. The other
+            # neighbours will retransmit theirs.
             self.keeper.clear()
             # Save which neighbours are excluded, since the agent must know them if it restarts.
             if not self.amnesic:
@@ -423,7 +427,8 @@ class Agent:
         return epoch > self.epoch + FAR
 
     def may_restart(self, src: AgentId) -> bool:
-        """Return whether the rate limit allows a restart caused by this neighbour, and count the attempt.
+        """Return whether this neighbour may make the agent restart the computation. Such restarts are
+        rate-limited, and this call counts as an attempt.
 
         Refusing is safe, because an honest neighbour repeats its message.
         """
@@ -523,7 +528,9 @@ class Agent:
             self.memory.reset(saved)
 
     def finish(self) -> None:
-        """Enter the ``lingering`` state, in which neighbours can still request the last message."""
+        """Mark the protocol as finished. The agent stays in the state ``lingering``, so that neighbours
+        can still request its last message.
+        """
         self.state = LINGERING
         # Do not wait for acknowledgements on edges that the protocol stopped using because they went silent.
         if self.free and "bypass" in self._part.rules:

@@ -17,7 +17,9 @@ CONSUMERS = (2, 4, 10, 30, 100, 300)
 # That is a mistake: the number is the slope of the marginal cost at which the worst ratio occurs.
 PRINTED = math.sqrt(3.0) - 1.0
 SLOPES = (0.45, 0.55, 0.65, PRINTED, 0.8, 0.9, 1.0, 1.15)
-MANY = 1000  # With this many suppliers and one consumer, the welfare ratio falls below the published bound.
+# With this many suppliers and one consumer, the ratio of equilibrium to optimal welfare falls below the
+# published lower bound.
+MANY = 1000
 EXPONENTS = (1, 2, 4, 8, 16, 32, 64)
 POWERS = (1.0, 1.25, 1.5, 2.0, 3.0)
 LINEAR = (0.5, 0.9, 0.99)

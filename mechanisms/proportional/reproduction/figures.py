@@ -85,7 +85,9 @@ def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
 
 
 def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """Plot the welfare ratio with a single consumer against the slope of marginal costs."""
+    """Plot the ratio of equilibrium to optimal welfare against the slope of marginal costs, for markets
+    with a single consumer.
+    """
     axes = figure.subplots()
     for k, (name, points) in enumerate(_curves(runs, "monopsony").items()):
         _line(axes, points, k, f"${name}$", **({"linestyle": "none"} if len(points) == 1 else {}))

@@ -88,7 +88,7 @@ def monopsony(suppliers: int, slope: float) -> dict[str, Own]:
 
 
 def monomial(d: float) -> tuple[float, float, float]:
-    """Find the large market with the least efficient equilibrium when costs follow a power law.
+    """Among large markets whose costs follow a power law, find the one with the least efficient equilibrium.
 
     Supplying an amount s costs a multiple of s^(1+1/d). Return the market's price, its supply per supplier
     and its ratio of equilibrium to optimal welfare.
@@ -103,7 +103,7 @@ def monomial(d: float) -> tuple[float, float, float]:
 
 
 def smooth(c: float) -> tuple[float, float, float]:
-    """Find the large market with the least efficient equilibrium under a nonlinear pricing rule.
+    """Among large markets with a nonlinear pricing rule, find the one with the least efficient equilibrium.
 
     The price is (sum of bids / total capacity)^c, and costs are quadratic. Return the market's price, its
     supply per supplier and its ratio of equilibrium to optimal welfare.

@@ -114,7 +114,8 @@ def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping
 
 
 def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> float:
-    """Return the price that maximises the seller's profit, summed over all combinations of the agents' types.
+    """Return the price that maximises the seller's profit. The profit is summed over all combinations of
+    the agents' types (valuations).
 
     Profit is concave between consecutive type values, so each such interval is searched separately.
     """

@@ -27,7 +27,8 @@ def lies(pairs: Sequence[Pair], path: Path) -> Path:
     """
     played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
     rhos = [pair.rho for pair in played]
-    # Space the x axis by the elasticity 1 / (1 - rho), so that the plotted bandwidths change evenly.
+    # Position each rho on the x axis according to the elasticity 1 / (1 - rho). The plotted bandwidths then
+    # change evenly along the axis.
     at = [_place(rho) for rho in rhos]
     truth, lie = np.array([pair.amounts() for pair in played]).T
     with page(path, (6.4, 3.6)) as figure:

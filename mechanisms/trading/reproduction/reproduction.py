@@ -134,7 +134,9 @@ def printed(rho: float) -> float:
 
 
 def _lies(pairs: list[Pair]) -> Iterator[Claim]:
-    """Yield comparisons of the runs with Plaut's theorems 5.1 and 5.2 on misreported needs."""
+    """Compare the runs with Plaut's theorems 5.1 and 5.2, which concern agents that misreport the links
+    that they need.
+    """
     for pair in pairs:
         rho, (truth, lie) = pair.rho, pair.amounts()
         where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"

@@ -17,13 +17,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 FIRST_GUESS = 0.5
-# An eigenvalue estimate is tested by comparing predicted and observed convergence. The test waits until the
-# differences between agents should have shrunk by the factor cosh(LEAST_DECAY).
+# An eigenvalue estimate is tested by comparing predicted and observed convergence. The test is made only once
+# the estimate predicts that the differences between the agents' values have shrunk by the factor
+# cosh(LEAST_DECAY).
 LEAST_DECAY = 3.0
 # An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
 ACCEPTED = 0.7
-# Limits how fast the eigenvalue estimate approaches 1. One update divides (1 - estimate) by at most this
-# number.
+# One update of the eigenvalue estimate divides (1 - estimate) by at most this number. This limits how fast
+# the estimate approaches 1.
 LARGEST_STEP = 16.0
 # Overestimating the eigenvalue slows convergence less than underestimating it. Each new estimate is therefore
 # moved towards 1, by multiplying (1 - estimate) by this factor.

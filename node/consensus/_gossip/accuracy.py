@@ -19,16 +19,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 
-BLOCK = 25_000  # This many coordinates are averaged at a time; five such arrays fit into a message.
-MOST_RECORDED = 16  # A vector with more coordinates than this is recorded and displayed as its norm.
+# The number of coordinates that are averaged at a time. Five arrays of this length fit into a message.
+BLOCK = 25_000
+# A vector with more coordinates than this is recorded and displayed as its norm.
+MOST_RECORDED = 16
 # If the estimates stop converging while they differ by less than this fraction of the input range, the
 # difference is attributed to rounding.
 ROUNDING = 1e-10
 
 
 def enclose(values: Vector | None) -> Vector | None:
-    """Return an agent's starting point for finding the range of all agents' values. This is a range whose
-    minimum and maximum both equal its own ``values``.
+    """Return the range whose minimum and maximum both equal ``values``. Agents merge such ranges to find
+    the range of all their values.
 
     The range stacks ``values`` and ``-values``, so that one elementwise maximum gives both of its ends. It is
     None if the agent has no values, which keeps the agents from stopping.
@@ -60,8 +62,8 @@ def flood_range(config: AgentConfig, values: Vector, diameter: int) -> Generator
 
 
 class Scale:
-    """Rescales each coordinate of the agents' inputs to [-1/2, 1/2] before averaging. Rounding errors then do
-    not depend on the inputs' units or offsets.
+    """A transformation that maps each coordinate of the agents' inputs to [-1/2, 1/2] before averaging.
+    Rounding errors then do not depend on the inputs' units or offsets.
 
     Attributes:
         mass: the agent's weighted values, followed by its weight relative to the largest.
