@@ -20,7 +20,8 @@ _FAR = 3.0  # A chart omits a limit's bound if the bound exceeds this multiple o
 
 
 def list_charts(game: Game, found: Result) -> list[PeriodChart]:
-    """Return an overview of the most important shared limits, followed by the charts of each single limit.
+    """Return overview charts of the most important shared constraints, then separate charts for every
+    constraint.
 
     The overview shows overloaded limits first, then those with the highest prices.
     """

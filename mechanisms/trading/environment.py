@@ -206,7 +206,8 @@ class Bandwidth(Environment):
     _count = later("vicinal.mechanisms.trading._footprint:count")
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return an [environment] section with one link per entry of ``capacities``, needed by all agents.
+        """Return an [environment] section with one link per entry of ``capacities``. Every agent needs
+        every link.
 
         If the links are named after nodes of the graph, those nodes manage them. Otherwise the agent with the
         smallest id does.

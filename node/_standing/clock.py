@@ -15,7 +15,8 @@ _MARGIN = 1e-5
 
 
 class IntervalClock:
-    """A clock that tracks the number of the decision that a member is currently making.
+    """A clock that divides time into numbered intervals. The network decides once per interval, and the
+    clock tracks which decision is under way.
 
     Args:
         wall: returns Unix time.

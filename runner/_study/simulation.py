@@ -94,7 +94,8 @@ def simulate(
     seed: int,
     advance: Callable[[], object],
 ) -> Study:
-    """Simulate these decisions, and store each member's ledger in ``folder/<member>``.
+    """Simulate the network for the time intervals ``numbers``, and store each agent's results (its ledger)
+    in ``folder/<member>``.
 
     Args:
         seed: the seed of the members' secrets.

@@ -47,8 +47,8 @@ def look_up(path, name):
 
 
 def find_limits(tree):
-    """Yield the names of the limits in a module's syntax tree. A limit is a constant in the condition of
-    an ``if`` that raises, or an integer field or type with an upper bound.
+    """Yield the names of the limits in a module's syntax tree. There are two kinds: constants in the
+    condition of an ``if`` that raises, and upper bounds on integer fields or types.
     """
     defined = set()
     for node in tree.body:

@@ -44,9 +44,7 @@ def whisper(part, resume=None):
 
 
 def stopping(part, resume=None):
-    """Average values with the neighbours until the stopping rule ``counters`` ends all agents in
-    one round.
-    """
+    """Run an averaging protocol until the stopping rule ``counters`` stops all agents in the same round."""
 
     def average(state):
         x, quiet = state if state is not None else (float(ord(part.agent[0])), False)

@@ -45,7 +45,7 @@ class ApexProblem(Generic[T]):
         return 0.0
 
     def feasible(self, outcome: Vector, inputs: Mapping[str, T]) -> bool:
-        """Return whether an outcome is in the outcome set. Every result of ``optimise`` is tested."""
+        """Return whether an outcome is in the outcome set. It is called on every result of ``optimise``."""
         raise NotImplementedError("implement feasible()")
 
     def gradient(self, private: T, outcome: Vector, index: int) -> ArrayLike:
