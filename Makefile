@@ -14,7 +14,7 @@ test: $(VENV)/.installed
 	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile
 
 # A cross-section of the tests for use while editing: every mechanism, the driver and the commands.
-QUICK := structure/test_imports.py interface topologies plugin check deviate sweep runner \
+QUICK := structure/test_imports.py interface topologies plugin check sweep runner/test_outcome.py \
 	mechanisms/test_families.py node/test_agent.py node/test_recovery.py released/test_former_interface.py
 test-quick: $(VENV)/.installed
 	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile -m 'not processes and not broker' \
