@@ -4,21 +4,28 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo test test-quick test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo test test-quick test-slow test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.demo
 	$(BIN)/vicinal run topologies/summary-tree-31.toml
 
-# The tests of one file go to the same worker, because they share runs that take seconds.
+# The tests of one file go to the same worker, because they share runs that take seconds. Bytecode is always cached,
+# or every worker and every subprocess would compile the tests and the edited modules again.
+PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile
+
+# DURATIONS=25 lists the 25 slowest tests.
 test: $(VENV)/.installed
-	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile
+	$(PYTEST) $(if $(DURATIONS),--durations $(DURATIONS))
+
+# Round counts over many seeds and on large graphs. They must pass before a release.
+test-slow: $(VENV)/.installed
+	$(PYTEST) -m slow
 
 # A cross-section of the tests for use while editing: every mechanism, the driver and the commands.
 QUICK := structure/test_imports.py interface topologies plugin check sweep runner/test_outcome.py \
 	mechanisms/test_families.py node/test_agent.py node/test_recovery.py released/test_former_interface.py
 test-quick: $(VENV)/.installed
-	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile -m 'not processes and not broker' \
-	    $(addprefix tests/,$(QUICK))
+	$(PYTEST) -m 'not processes and not broker and not slow' $(addprefix tests/,$(QUICK))
 
 # Run 1,000 networks under random faults in virtual time. This takes minutes; SEEDS=0-9999 suits a nightly run.
 SEEDS ?= 0-999

@@ -80,7 +80,10 @@ def test_the_keys_of_a_scenario_do_the_same_relative_to_its_file(emptied, tmp_pa
     scenario = tmp_path / "mine.toml"
     scenario.write_text(f"{TREE.read_text().replace('agents = 7', 'agents = 3')}\n{text}")
     out = tmp_path / "run"
-    assert cli.main(["run", str(scenario), "--hosts=1", "--quiet", "--out", str(out)]) == 0
+    assert (
+        cli.main(["run", str(scenario), "--hosts=1", "--quiet", "--set=record.plot=false", "--out", str(out)])
+        == 0
+    )
     kept = [path.read_text() for path in out.iterdir() if path.suffix in (".toml", ".json")]
     assert not any(guest.password in text for text in kept)
 

@@ -38,8 +38,8 @@ def check_mass(net, x):
         # per step. The tolerance therefore grows with the number of steps.
         largest = 1.0 + max((abs(v) for _, *sums in links for v in sums), default=0.0)
         rounding = 2.0**-52 * largest * (1 + net.ticks)
-        assert y + math.fsum(s - rs for _, s, _, rs, _ in links) == pytest.approx(x[i], abs=rounding)
-        assert z + math.fsum(t - rt for _, _, t, _, rt in links) == pytest.approx(1.0, abs=rounding)
+        assert abs(y + math.fsum(s - rs for _, s, _, rs, _ in links) - x[i]) <= rounding
+        assert abs(z + math.fsum(t - rt for _, _, t, _, rt in links) - 1.0) <= rounding
 
 
 @pytest.mark.parametrize("graph", ["tree", "er"])

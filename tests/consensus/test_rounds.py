@@ -28,6 +28,13 @@ CELLS = [
 BY_NUMPY = ("minimum", "ratio", "flow")
 
 
+def is_slow(graph, percent, expected):
+    """Return whether a case takes a median over many long runs with message loss. Every algorithm keeps its
+    cases on the random graph, where it converges fastest.
+    """
+    return percent > 0 and graph != "er" and expected > 50
+
+
 def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
     """Return the test cases that are cheap to simulate, for the consensus algorithms in ``primitives``.
 
@@ -36,7 +43,9 @@ def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
     """
     sizes = {"ring": 3, "grid": 33}
     return [
-        pytest.param(*cell, id="-".join(map(str, cell[:3])))
+        pytest.param(
+            *cell, id="-".join(map(str, cell[:3])), marks=[pytest.mark.slow] if is_slow(*cell[1:]) else []
+        )
         for cell in CELLS
         if cell[0] in primitives and (cell[2] == 0) == lossless and cell[3] * sizes.get(cell[1], 1) <= within
     ]

@@ -85,7 +85,8 @@ def test_bundled_scenarios_find_what_is_right_in_the_same_rounds_ever(name):
         ("consensus-ratio-er-31", "ratio", "er"),
         ("consensus-metropolis-er-31", "metropolis", "er"),
         ("consensus-chebyshev-tree-31", "chebyshev", "tree"),
-        ("consensus-flow-tree-31", "flow", "tree"),
+        # The test above pins the rounds of one seed of this scenario.
+        pytest.param("consensus-flow-tree-31", "flow", "tree", marks=pytest.mark.slow),
     ],
 )
 def test_medians_over_the_seeds_of_the_values_are_the_specified_rounds(name, primitive, graph):

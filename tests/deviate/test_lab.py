@@ -49,6 +49,7 @@ def paid(payoff, strategy):
     return lab._paid(payoff, strategy)
 
 
+@functools.cache
 def held(place):
     """Run the test case named ``place`` with all agents honest, and return the outcome and a payoff function.
 

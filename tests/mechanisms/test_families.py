@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.processes.commands import NO_PLOT
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import check_scenario, malformed
 from vicinal.node.protocol import AgentConfig, Say
@@ -29,6 +30,8 @@ def small(name, plain):
         chosen.append("topology.agents=7")
         if "counts" in plain["environment"]:  # the numbers of agents of each type must add up to 7
             chosen.append("environment.counts=[5,2]")
+        if "suppliers" in plain["environment"]:
+            chosen += ["environment.consumers=4", "environment.suppliers=3"]
         # Set the fairness weight eps to 1. With so few agents and a larger weight, taxes may be unable to
         # make the agents report truthfully.
         if "eps" in plain.get("mechanism", {}):
@@ -91,7 +94,7 @@ def test_a_family_beside_the_scenario_has_everything_that_a_bundled_one_has(besi
 @pytest.mark.processes
 @pytest.mark.broker
 def test_its_agents_find_it_in_processes_of_their_own(beside, tmp_path):
-    assert main(["run", str(beside), "--hosts", "2", "--quiet", "--out", str(tmp_path / "run")]) == 0
+    assert main(["run", str(beside), "--hosts", "2", "--quiet", NO_PLOT, "--out", str(tmp_path / "run")]) == 0
 
 
 @pytest.mark.parametrize(
@@ -180,7 +183,7 @@ def test_an_entry_point_that_fails_to_load_is_named_when_it_is_asked_for(install
 
 def test_a_run_of_a_family_that_is_not_installed_says_which(tmp_path, capsys):
     run = tmp_path / "run"
-    assert main(["run", "star-9", "--lockstep", "--quiet", "--out", str(run)]) == 0
+    assert main(["run", "star-9", "--lockstep", "--quiet", NO_PLOT, "--out", str(run)]) == 0
     resolved = run / "resolved.json"
     resolved.write_text(resolved.read_text().replace('"name": "private-goods"', '"name": "lottery"'))
     assert main(["check", str(run)]) == 2

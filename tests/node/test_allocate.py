@@ -314,6 +314,15 @@ def rounds_of_the_thesis(seed, name, parameters):
     raise AssertionError("not in 30,000 rounds")
 
 
+def test_private_goods_take_the_median_rounds_on_the_median_instance():
+    assert rounds_of_the_thesis(1, "er", "proof") == 3650
+
+
+def test_tuned_parameters_need_at_most_a_seventh_of_the_rounds_on_the_median_instance():
+    assert rounds_of_the_thesis(1, "tree", "tuned") <= rounds_of_the_thesis(1, "tree", "proof") / 7
+
+
+@pytest.mark.slow
 def test_median_rounds_of_private_goods_are_those_of_the_spec():
     proof = {
         name: sorted(rounds_of_the_thesis(seed, name, "proof") for seed in range(5))

@@ -523,7 +523,10 @@ MEDIANS = {
 }
 
 
-@pytest.mark.parametrize(("name", "dynamic"), MEDIANS)
+@pytest.mark.parametrize(
+    ("name", "dynamic"),
+    [pytest.param(*case, marks=[pytest.mark.slow] if case[0] == "tree" else []) for case in MEDIANS],
+)
 def test_median_rounds_of_public_goods_are_those_of_the_spec(name, dynamic):
     graph = [tree(31) if name == "tree" else erdos_renyi(31, 0.3, seed) for seed in range(5)]
     counts = [rounds_to(graph[seed], seed, dynamic) for seed in range(5)]

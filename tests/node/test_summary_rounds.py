@@ -107,7 +107,7 @@ def test_quadratics_are_exact_after_diameter_plus_one_rounds_and_not_before(name
 
 
 @pytest.mark.parametrize("public", [False, True])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2))])
 def test_utilities_beyond_quadratics_with_a_dominant_agent_take_at_most_110_rounds(seed, public):
     graph = named(nx.from_prufer_sequence(np.random.default_rng(11).integers(0, 60, 58).tolist()))
     net = Network(
@@ -123,7 +123,11 @@ def test_utilities_beyond_quadratics_with_a_dominant_agent_take_at_most_110_roun
 
 
 @pytest.mark.parametrize(
-    ("graph", "most"), [(tree(1023), 30), (erdos_renyi(1023, 0.008, 0), 20)], ids=["tree 1023", "ER 1023"]
+    ("graph", "most"),
+    [
+        pytest.param(tree(1023), 30, id="tree 1023"),
+        pytest.param(erdos_renyi(1023, 0.008, 0), 20, id="ER 1023", marks=pytest.mark.slow),
+    ],
 )
 def test_weighted_takes_about_the_diameter_where_no_agent_dominates(graph, most):
     net = Network(graph, thesis(graph, 0), "weighted", (1023.0,))

@@ -61,7 +61,7 @@ def source(tmp_path, monkeypatch):
 
 @pytest.fixture
 def archived(source, tmp_path):
-    vicinal.run(source / "s.toml", lockstep=True, out=tmp_path / "r")
+    vicinal.run(source / "s.toml", lockstep=True, plot=False, out=tmp_path / "r")
     shutil.rmtree(source)
     forget(tmp_path)
     return tmp_path / "r"
@@ -72,7 +72,7 @@ def edit(path, old, new):
 
 
 def compute_shares(source):
-    return [x for (x,) in vicinal.run(source / "s.toml", lockstep=True).allocation.values()]
+    return [x for (x,) in vicinal.run(source / "s.toml", lockstep=True, plot=False).allocation.values()]
 
 
 @pytest.mark.parametrize(("file", "old", "new"), [("tariff.py", "1.0", "2.0"), ("scale.bin", "\x01", "\x02")])
