@@ -22,6 +22,8 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
+# The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
+VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
 
 def python(*arguments, folder):
@@ -118,7 +120,7 @@ def test_an_incompatible_signature_is_detected(changed):
         bind_old_calls(changed, [["a", "POSITIONAL_OR_KEYWORD", True], ["b", "POSITIONAL_OR_KEYWORD", False]])
 
 
-@pytest.fixture(params=COMMITS, ids=lambda path: path.name)
+@pytest.fixture(params=VERSION_0_1, ids=lambda path: path.name)
 def sweep(request, tmp_path, monkeypatch):
     """Return a temporary copy of a parameter sweep of the scenario star-9, stored by a released version."""
     monkeypatch.chdir(tmp_path)
@@ -175,3 +177,15 @@ def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
     title, options = "9 agents on a star share one good", (f"--out={sweep}", "--seeds=0")
     assert resume(sweep, reworded(title, capacity=8.0), *options) == 2
     assert resume(sweep, reworded(title), *options) == 0
+
+
+def test_a_sweep_of_version_0_2_is_found_under_its_default_name(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(figure, "draw", lambda *arguments: None)
+    directory = shutil.copytree(HERE / "d8d0b335/sweep", Path("runs", "sweep-network-corn-5-df627be7"))
+    before = (directory / "cells.jsonl").read_text()
+    assert resume(directory, "network-corn-5") == 0
+    assert list(Path("runs").iterdir()) == [directory]
+    after = (directory / "cells.jsonl").read_text()
+    assert after.startswith(before)
+    assert (before.count("\n"), after.count("\n")) == (3, 8)
