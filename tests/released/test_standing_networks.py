@@ -13,6 +13,7 @@ import pytest
 from tests.owners.conftest import confirmed
 from tests.owners.conftest import make_garage as make_garage
 from vicinal.runner.commands.cli import main
+from vicinal.runner.show.page._ledger import LedgerView
 
 RELEASE = Path(__file__).parent / "d8d0b335"
 
@@ -49,13 +50,18 @@ def test_a_stored_study_lists_all_its_decisions(stored, capsys):
     assert len(read_decisions(stored / "study", capsys)) == 100
 
 
+def test_the_page_reads_a_stored_study(stored):
+    page = LedgerView(stored / "study").read("dana", 100, None, "")
+    assert (page["folders"], len(page["decisions"])) == (["anna", "ben", "cafe", "dana"], 25)
+
+
 @pytest.mark.broker
 async def test_members_continue_their_stored_ledgers(make_garage, stored, capsys):
     members = stored / "network/members"
     # Read another copy, so that the agent is the first to open the write-ahead log of the killed member.
     before = read_decisions(shutil.copytree(members, stored / "before"), capsys)
     assert len(before) == 20
-    garage = make_garage()
+    garage = make_garage(interval=4)
     await garage.serve()
     agents = [
         await garage.join(name, state=members / name, input=stored / f"network/inputs/{name}.toml")
