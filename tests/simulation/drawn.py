@@ -3,9 +3,10 @@ expensive fault-free reference run is computed.
 """
 
 import contextlib
+import random
 from unittest import mock
 
-from vicinal.runner.commands.simulate.cases import draw
+from vicinal.runner.commands.simulate.cases import MEMBERS_ONE_IN, draw
 from vicinal.runner.commands.simulate.instances import SimulationInstance
 
 
@@ -30,3 +31,13 @@ def cases_of(seeds, agents, free=None):
             case = draw(seed)
         if case is not None:
             yield case
+
+
+def membership_cases(seeds, agents):
+    """Yield the cases of ``cases_of`` in which agents leave, die or join late. The seed alone decides this,
+    so the other cases need no reference run.
+    """
+    chosen = (seed for seed in seeds if random.Random(f"members {seed}").randrange(MEMBERS_ONE_IN) == 0)
+    for case in cases_of(chosen, agents):
+        assert case.members, f"seed {case.seed}: the simulator selects these cases differently"
+        yield case

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from tests.simulation import bugs
-from tests.simulation.drawn import cases_of
+from tests.simulation.drawn import cases_of, membership_cases
 from vicinal.mechanisms.goods import agent as allocating
 from vicinal.node.consensus.counters import NEVER
 from vicinal.node.driver.agent import Agent
@@ -143,7 +143,7 @@ def test_a_lockstep_run_that_fails_is_a_violation_and_no_accident(monkeypatch):
     ids=lambda value: getattr(value, "__name__", "-"),
 )
 def test_a_driver_that_mistakes_who_is_there_fails_and_the_right_one_does_not(driver, first, said):
-    cases = (case for case in cases_of(range(first, first + SEEDS), 10) if case.members)
+    cases = membership_cases(range(first, first + SEEDS), 10)
     case, verdict = next(
         ((case, v) for case in cases if (v := simulate(case, make_agent=driver)).violations), (None, None)
     )

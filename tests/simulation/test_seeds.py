@@ -11,7 +11,7 @@ from itertools import islice
 
 import pytest
 
-from tests.simulation.drawn import cases_of
+from tests.simulation.drawn import cases_of, membership_cases
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.simulate.cases import draw
 from vicinal.runner.commands.simulate.command import failure, replay
@@ -36,7 +36,7 @@ def test_a_slice_of_seeds_holds():
 
 
 def test_a_slice_of_seeds_holds_in_which_agents_leave_die_and_join_late():
-    small = list(islice((case for case in cases_of(range(1000, 1120), 10) if case.members), 12))
+    small = list(islice(membership_cases(range(1000, 1120), 10), 12))
     assert len(small) == 12
     assert [failure(v) for v in map(simulate, small) if v.violations] == []
 
