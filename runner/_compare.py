@@ -276,8 +276,8 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
         "welfare": welfare,
         "rounds": result.rounds,
         "bytes": None if result.mode == "lockstep" else result.bytes,
-        "passed": result.passed,
-        "reason": None if result.passed else result.verdict,
+        "passed": result.has_passed(),
+        "reason": None if result.has_passed() else result.verdict,
     }
 
 

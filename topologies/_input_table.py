@@ -207,7 +207,7 @@ def _list_keys(adapter: StandingAdapter) -> set[str] | None:
     environment, keys = adapter.environment, {*_ROW_KEYS, *adapter.common_keys, *adapter.time_keys}
     if environment.takes_utilities:
         return keys | {key for model in GIVEN.values() for key in keys_of(model)} - {"agents", "seed"}
-    path = (environment.agent_table or "").split(".")[1:]
+    path = (environment.plugin_hooks.agent_table or "").split(".")[1:]
     models = _table_models(environment.section, path) if path else []
     if not models or any(model.model_config.get("extra") == "allow" for model in models):
         return None

@@ -23,9 +23,9 @@ _SOURCES = frozenset({"file", "draw", "counts", "seed"})
 
 def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
     """Return whether the scenario neither gives the agents' preferences nor specifies how to sample them."""
-    if kind.agent_table is None or "utilities" in data:
+    if kind.plugin_hooks.agent_table is None or "utilities" in data:
         return False
-    section, *keys = kind.agent_table.split(".")
+    section, *keys = kind.plugin_hooks.agent_table.split(".")
     if section != "environment":
         return section not in data
     return not data[section].keys() & {*keys[:1], *_SOURCES}
@@ -38,8 +38,8 @@ def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, 
     Graphs carry unrelated attributes such as ``width`` or ``family``, so parameters count only if some node
     has a complete set of them.
     """
-    assert kind.agent_table is not None
-    keys, nodes = kind.agent_table.split(".")[1:], dict(graph.nodes(data=True))
+    assert kind.plugin_hooks.agent_table is not None
+    keys, nodes = kind.plugin_hooks.agent_table.split(".")[1:], dict(graph.nodes(data=True))
     models: list[type[BaseModel]]
     if kind.takes_utilities:
         models = [model for model in GIVEN.values() if not issubclass(model, UtilityFamily)]

@@ -84,19 +84,19 @@ def describe_default_draw(
     that. Return the warning in a list, or [] if there is none.
     """
     written = path.is_file() and path.name != "resolved.json" and path.parent.resolve() != _FOLDER.resolve()
-    if kind.agent_table is None or not written:
+    if kind.plugin_hooks.agent_table is None or not written:
         return []
     stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
-    *sections, _ = kind.agent_table.split(".")
+    *sections, _ = kind.plugin_hooks.agent_table.split(".")
     if len(sections) > 1:
         # Look only at the subtable that holds the agents' values. The section's other subtables may also have
         # keys such as `file`, but those keys do not specify the values.
         stated = stated.get(sections[0], {}).get(sections[1], {})
-    if _has_key(stated, _STATED | {kind.agent_table.rpartition(".")[2]}):
+    if _has_key(stated, _STATED | {kind.plugin_hooks.agent_table.rpartition(".")[2]}):
         return []
     notice = (
         f"values that the scenario does not give were drawn at random (seed {spec.seed}); "
-        f"set {kind.agent_table} or utilities.file"
+        f"set {kind.plugin_hooks.agent_table} or utilities.file"
     )
     # Find out whether the agents' values are random by rebuilding them with other seeds. Try two seeds,
     # because one may give the same values by chance.

@@ -61,10 +61,10 @@ def put(
     Raises:
         Invalid: naming row and agent.
     """
-    if kind.agent_table is None:
+    if kind.plugin_hooks.agent_table is None:
         expected = f"no utilities, because environment.kind = {shown(kind.kind)} declares no `agent_table`"
         raise Invalid(Problem("utilities", "given", expected))
-    keys = kind.agent_table.split(".")
+    keys = kind.plugin_hooks.agent_table.split(".")
     if kind.takes_utilities and _is_section(utilities, nodes):
         data["utilities"] = plain(utilities)
         return ParsedAgents()
@@ -81,7 +81,7 @@ def put(
         named = {agent: entry for agent, entry in told.items() if isinstance(entry, dict)}
         if named:
             ids = {str(node): agent for agent, node in (nodes or {}).items()}
-            told |= kind.match_names(
+            told |= kind.plugin_hooks.match_names(
                 data.setdefault("environment", {}), NamedValues(named, where, ids, notes)
             )
     places: dict[str, str] = {}

@@ -120,7 +120,7 @@ class LoadedScenario:
         named = [*own, spec.learning.dynamics, *_named(spec)]
         named += [name for part in (self.environment, self.family) for name in part.classes(spec).values()]
         if ":" in spec.mechanism.name:
-            named += self.family.protocols.values()
+            named += self.family.plugin_hooks.protocols.values()
         return tuple(name for name in named if ":" in name)
 
     @property
@@ -180,7 +180,10 @@ class LoadedScenario:
         rules = self.family.rules(self.spec)
         if self.spec.recovery.capacity != "members":
             return rules
-        return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
+        return {
+            **rules,
+            MEMBERS_SHARE: {"key": self.environment.plugin_hooks.capacity_rule, "agents": len(self.graph)},
+        }
 
     def _why_indivisible(self) -> str | None:
         """Return the reason why the capacity cannot be scaled in proportion to the number of agents
@@ -188,7 +191,7 @@ class LoadedScenario:
 
         The setting ``recovery.capacity = "members"`` requests this scaling.
         """
-        reason = self.environment.why_indivisible(self.game())
+        reason = self.environment.plugin_hooks.why_indivisible(self.game())
         if reason is None and self.spec.synchrony.mode == "free":
             return 'members are counted in rounds, and synchrony.mode = "free"'
         return reason
@@ -237,7 +240,7 @@ class LoadedScenario:
         A password in ``broker.url`` is left out.
         """
         spec = self.spec
-        spelt = self.environment.resolve(spec, self.utilities)
+        spelt = self.environment.plugin_hooks.resolve(spec, self.utilities)
         plain = spec.model_dump(
             mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt} - {"mechanism"}
         )
@@ -463,6 +466,6 @@ def _check(spec: Scenario, environment: Environment, family: Mechanism) -> None:
             f"no such section, because mechanism.name = {shown(name)}",
         )
         raise invalid("learning.dynamics", got, expected)
-    if spec.synchrony.mode not in family.protocols:
-        expected = f"{' or '.join(map(shown, family.protocols))}, because mechanism.name = {shown(name)}"
+    if spec.synchrony.mode not in (modes := family.plugin_hooks.protocols):
+        expected = f"{' or '.join(map(shown, modes))}, because mechanism.name = {shown(name)}"
         raise invalid("synchrony.mode", f"got {shown(spec.synchrony.mode)}", expected)

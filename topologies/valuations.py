@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import numpy as np
 
 from vicinal.interface.errors import Invalid, Problem, did_you_mean, invalid, key_path, not_everybody, shown
+from vicinal.interface.section import explicit_setting
 from vicinal.node.utilities.quadratic import ROUNDED
 from vicinal.topologies import custom
 from vicinal.topologies.custom import inside, rule
@@ -126,7 +127,8 @@ class _Draw:
         rng: np.random.Generator,
     ) -> None:
         self.goods, self._each = environment.goods, environment.each
-        self.eta, self.bound = environment.eta or _THESIS_ETA, environment.eta or math.inf
+        eta = explicit_setting(environment, "eta")
+        self.eta, self.bound = eta or _THESIS_ETA, eta or math.inf
         self.agents, self.shape = agents, (len(agents), self.goods)
         self._section, self._rng = section, rng
 

@@ -12,6 +12,7 @@ from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
 from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.apex import sections
 from vicinal.mechanisms.apex.bidding import bidder
 from vicinal.mechanisms.apex.deviations import ApexDeviations
@@ -119,7 +120,7 @@ class ApexMechanism(Mechanism):
         cap and beta must not exceed 1e6.
         """
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
-            if (value := getattr(spec.mechanism, key) or 0.0) > 1e6:
+            if (value := explicit_setting(spec.mechanism, key) or 0.0) > 1e6:
                 raise Invalid(
                     Problem(f"mechanism.{key}", f"got {shown(value)}", "at most 1e6, or defaults = 2")
                 )
@@ -154,7 +155,7 @@ class ApexMechanism(Mechanism):
         from vicinal.mechanisms.apex._reports import wrong_diameter
         from vicinal.mechanisms.apex.judge import REPORTS
 
-        for law in self.checks(evidence.judged()):
+        for law in self.plugin_hooks.checks(evidence.judged()):
             flaw = wrong_diameter(evidence) if law.name == REPORTS and law.verdict == "pass" else None
             yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 
@@ -197,7 +198,7 @@ class Voting(ApexMechanism):
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Check that the graph is valid, and that the sum of all agents' bids fits in 63 bits."""
         super().check_graph(spec, graph, directed)
-        cap, n = spec.mechanism.cap, len(graph)
+        cap, n = explicit_setting(spec.mechanism, "cap"), len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
             # Agents divide their bids by the budget before summing them, so a budget above 1 allows larger

@@ -7,7 +7,7 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.interface.section import Section
+from vicinal.interface.section import Section, absent_reads_as, explicit_setting
 from vicinal.mechanisms.apex.bidding import RULES
 from vicinal.topologies.values import AgentId, Number, Uniform, crossed, number
 
@@ -231,11 +231,13 @@ class ApexSection(Section):
     def _fits(self) -> ApexSection:
         if self.rule not in RULES and ":" not in self.rule:
             raise crossed("rule", self.rule, f"{', '.join(RULES)} or module:Class")
-        if self.start is not None and self.cap is not None and self.start > self.cap:
-            raise crossed("start", self.start, f"at most mechanism.cap = {self.cap:g}")
+        cap = explicit_setting(self, "cap")
+        if self.start is not None and cap is not None and self.start > cap:
+            raise crossed("start", self.start, f"at most mechanism.cap = {cap:g}")
         return self
 
 
+@absent_reads_as(cap=200.0)
 class VotingMechanism(ApexSection):
     """The settings of ``apex-voting``, which chooses one lottery for all agents."""
 
@@ -261,6 +263,7 @@ class VotingMechanism(ApexSection):
     )
 
 
+@absent_reads_as(cap=50.0)
 class PlacesMechanism(ApexSection):
     """The settings shared by item allocation and matching."""
 

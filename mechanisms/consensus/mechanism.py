@@ -87,7 +87,7 @@ class Consensus(Mechanism):
         from vicinal.mechanisms.consensus._recompute import recompute
 
         yield compare_fields(evidence.results, recompute(evidence))
-        yield from self.checks(evidence.judged())
+        yield from self.plugin_hooks.checks(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:
         """Return whether a run may finish without recording measurements. This is always true, because the

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import invalid, shown
+from vicinal.interface.section import explicit_setting
 from vicinal.node.utilities import build
 from vicinal.topologies.valuations import _THESIS_ETA
 
@@ -34,7 +35,7 @@ def solver_of(spec: Scenario) -> str | None:
     if spec.defaults == 1 or mechanism.parameters in ("eta", "proof"):
         return None
     corners = getattr(environment, "bounded", False) or getattr(environment, "at_most", None)
-    if not corners and environment.eta is not None and environment.eta <= INFORMATIVE_ETA:
+    if not corners and (eta := explicit_setting(environment, "eta")) is not None and eta <= INFORMATIVE_ETA:
         return None
     return "best-response" if _best_response_setting(spec) else "auto"
 
@@ -43,7 +44,7 @@ def eta_of(spec: Scenario) -> float | None:
     """Return eta, the public bound that puts all curvatures of utilities between 1/eta and eta. Return None
     if the scenario sets none and the agents need none.
     """
-    eta: float | None = spec.environment.eta
+    eta = explicit_setting(spec.environment, "eta")
     if eta is None and (solver_of(spec) is None or spec.mechanism.parameters in ("eta", "proof")):
         return _THESIS_ETA
     return eta

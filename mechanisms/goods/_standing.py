@@ -116,7 +116,7 @@ class GoodsAdapter(StandingAdapter):
         public = self.spec.environment.model_copy(update={"eta": _settings.eta_of(self.spec)})
         if isinstance(section, CustomFamily):
             return custom.utilities(
-                section, section.agents or {}, public.goods, public.eta or math.inf, None
+                section, section.agents or {}, public.goods, _settings.eta_of(self.spec) or math.inf, None
             )[member]
         return draw_utilities(section, public, [member], 0)[member]
 

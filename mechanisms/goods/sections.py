@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
-from vicinal.interface.section import Section
+from vicinal.interface.section import Section, absent_reads_as
 from vicinal.topologies.families import NUMBERS
 from vicinal.topologies.values import AgentId, Number, PerGood, crossed
 
@@ -15,6 +15,7 @@ _Solver = Literal["auto", "best-response", "price-search"]
 _SOLVERS = '"auto", "best-response" or "price-search"'
 
 
+@absent_reads_as(eta=25.0)
 class PrivateGoodsSection(Section):
     """The ``[environment]`` section for private goods: capacities, bounds on shares and on curvature."""
 
@@ -50,6 +51,7 @@ class PrivateGoodsSection(Section):
         return any(b is not None for b in (self.floor, self.ceiling, self.floors, self.ceilings))
 
 
+@absent_reads_as(eta=25.0)
 class PublicGoodsSection(Section):
     """The ``[environment]`` section for a public good with P features."""
 

@@ -85,7 +85,7 @@ class Maxmin(Mechanism):
         from vicinal.mechanisms.maxmin._recompute import recompute
 
         yield compare_fields(evidence.results, recompute(evidence))
-        yield from self.checks(evidence.judged())
+        yield from self.plugin_hooks.checks(evidence.judged())
 
     def silent(self, rules: Mapping[str, Any]) -> bool:
         """Return True, which declares that a run may record no measurements. The maxmin protocol does not
@@ -109,6 +109,6 @@ class Maxmin(Mechanism):
 
         return {
             "rounds": workload(
-                {"mechanism": self.name, "truth": "dominant", "life": self.protocols["rounds"]}
+                {"mechanism": self.name, "truth": "dominant", "life": self.plugin_hooks.protocols["rounds"]}
             )
         }

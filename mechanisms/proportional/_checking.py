@@ -27,7 +27,7 @@ def checked(evidence: RecordedRun) -> Iterator[Check]:
     fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
     roles = [ExpectedField(i, "role", own["role"]) for i, own in game.private.items()]
     yield compare_fields(results, [*roles, *fields(game, results)])
-    yield from evidence.loaded.family.checks(evidence.judged())
+    yield from evidence.loaded.family.plugin_hooks.checks(evidence.judged())
 
 
 def _market_fields(game: Game, results: Results) -> Iterator[ExpectedField]:

@@ -67,7 +67,7 @@ def undetected_alterations(
     reported = {name for result in results.values() for name in result}
     if unknown := set(fields or ()) - reported:
         raise ValueError(f"no agent reports {sorted(unknown)}; expected some of {sorted(reported)}")
-    outcome = reported - evidence.loaded.family.diagnostics - _COUNTS
+    outcome = reported - evidence.loaded.family.plugin_hooks.diagnostics - _COUNTS
     largest = max(_magnitude(results, name) for name in outcome) or 1.0
     alterations: list[Alteration] = []
     for name in sorted(outcome if fields is None else fields):

@@ -81,14 +81,16 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
                 worst["run passes"].count(f"{units}: {error}")
                 continue
             lines = judge(out).lines
-        if not result.passed:
+        if not result.has_passed():
             worst["run passes"].count(f"{units}: {result.verdict}")
         for line in lines:
             if line.verdict == "fail":
                 worst["check passes"].count(f"{units}: {line.name} {line.flaw or line.text}")
         for agent, error_, amounts in _errors(case, result, amount):
             worst["correct answer"].see(error_, f"{units}: {agent} has {amounts}, not {case.answer[agent]}")
-        verdicts = {f"run: {law.name}: {law.verdict}" for law in result.checks if law.verdict != "shown"}
+        verdicts = {
+            f"run: {law.name}: {law.verdict}" for law in result.list_run_checks() if law.verdict != "shown"
+        }
         verdicts |= {f"check: {line.name}: {line.verdict}" for line in lines}
         taxes = [tax / money for _, tax in sorted(result.numbers.get("taxes", {}).items())]
         runs.append(_Run(units, taxes, verdicts, result.rounds))

@@ -112,7 +112,7 @@ def _laws(result: Result) -> Iterator[Finding]:
     """Yield a finding for convergence and one for each of the mechanism's own checks."""
     restless = result.stopped_unsatisfied
     yield Finding("converged", float(restless), 0.0, "agents stopped without converging" if restless else "")
-    for law in result.checks:
+    for law in result.list_run_checks():
         if law.verdict in ("pass", "fail"):
             number = law.number if law.number is not None else 1.0
             allowed = (law.tolerance or 0.0) if law.flaw is None else -1.0
@@ -145,7 +145,7 @@ def _lies(loaded: LoadedScenario) -> Finding:
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment, honestly
     from vicinal.runner.commands.deviate.play import ExperimentSetup
 
-    lies = loaded.family.deviations
+    lies = loaded.family.plugin_hooks.deviations
     if lies is None or loaded.spec.synchrony.mode == "free":
         return Finding(
             "no lie pays",

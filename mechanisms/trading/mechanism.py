@@ -122,7 +122,7 @@ class TradingPost(Mechanism):
         from vicinal.mechanisms.trading._recompute import recompute
 
         yield compare_fields(evidence.results, recompute(evidence))
-        yield from self.checks(evidence.judged())
+        yield from self.plugin_hooks.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: bandwidths, price curves, link loads and regrets."""

@@ -252,6 +252,6 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
         standard_streams.flush()
     if result.verdict.startswith("infeasible: "):
         return say(f"the problem is {result.verdict}", EXIT_FAILED)
-    if not result.passed:
+    if not result.has_passed():
         return say(f"the run failed its checks: {result.verdict}", EXIT_FAILED)
     return EXIT_OK

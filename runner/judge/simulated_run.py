@@ -56,7 +56,7 @@ def kept(
     environment = plugins.environment(family.environments[0]) if len(family.environments) == 1 else None
     numbers = _evaluate(family, FinishedRun(game, (whole,), plain, free, environment=environment))
     found = Result.of_play(family.name, whole, first, numbers)
-    for law in family.checks(found):
+    for law in family.plugin_hooks.checks(found):
         if law.verdict == "fail":
             yield f"{law.name}: {law.text}, limit {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
 

@@ -65,7 +65,7 @@ def write_start(directory: Path, loaded: LoadedScenario, *, live: bool) -> None:
     view = describe(loaded)
     if live and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
         try:
-            view["target"] = loaded.family.target(loaded.game())
+            view["target"] = loaded.family.plugin_hooks.target(loaded.game())
         # Do not abort if the target values cannot be computed, because they are only for display. The run
         # itself reports errors in the user's code.
         except Exception as error:
@@ -82,7 +82,7 @@ def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: R
         series = {q.key: q.read(record, loaded.game(), largest) for q in quantities if q.read is not None}
     ended = {
         "target": next((q for q in quantities[:1] if q.of == "agent" and q.targets), None),
-        "checks": list(loaded.family.checks(result)),
+        "checks": list(loaded.family.plugin_hooks.checks(result)),
         "quantities": quantities,
         "series": series,
     }
@@ -131,7 +131,7 @@ class StoredMechanism(Mechanism):
         return getattr(object.__getattribute__(self, "_base"), name)
 
     def checks(self, found: Result) -> Iterable[Check]:
-        return self._base.checks(found) if self._checks is None else self._checks
+        return self._base.plugin_hooks.checks(found) if self._checks is None else self._checks
 
     def quantities(self, found: Result) -> Iterable[Quantity]:
         return self._base.quantities(found) if self._checks is None else self._quantities

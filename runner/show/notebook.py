@@ -20,7 +20,7 @@ def html_of(result: Result) -> str:
     """Render a result as escaped HTML. It shows whether the run passed, the outcome for at most
     ``AGENT_LIMIT`` agents, and the checks.
     """
-    verdict = "Passed." if result.passed else f"Checks failed: {result.verdict}"
+    verdict = "Passed." if result.has_passed() else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
     outcome = format_outcome(result, AGENT_LIMIT)

@@ -110,7 +110,7 @@ def _internal_constants(result: Result) -> tuple[str, ...]:
     """Return the names of the table rows to hide by default: the mechanism's parameters and convergence
     rates. Nothing is hidden if the run failed or its convergence is not guaranteed.
     """
-    if result.passed and result.numbers.get("guaranteed"):
+    if result.has_passed() and result.numbers.get("guaranteed"):
         return (*result.numbers.get("parameters", ()), *_RATES)
     return ()
 
@@ -123,7 +123,7 @@ def _print_outcome(result: Result, console: Console, limit: int | None) -> None:
                 f"\n{result.agents} agents: no numeric results; see result.json in the run's directory"
             )
         return
-    failed = "" if result.passed else " (the run failed its checks)"
+    failed = "" if result.has_passed() else " (the run failed its checks)"
     console.print(Text(f"\n{result.scenario}: outcome{failed}", style="bold"))
     lines = [*outcome.common, *_align_cells(outcome)]
     if outcome.omitted:
@@ -174,7 +174,7 @@ def agent_rows(result: Result) -> Table | None:
 def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
     """Yield the title and rows of each section of the result table."""
     parts: dict[str, list[Row]] = {}
-    for law in result.checks:
+    for law in result.list_run_checks():
         parts.setdefault("checks" if law.group == "outcome" else law.group, []).append(_row(law))
     yield from parts.items()
     yield f"{result.scenario}: network", _network(result)
@@ -231,7 +231,7 @@ def _network(result: Result) -> list[Row]:
             f"{rest}{'; counted in rounds of the stopping rule' if free else ''}",
             not result.stopped_unsatisfied,
         ),
-        *([Row("stalled", "no progress", result.stalled, False)] if result.stalled else []),
+        *([Row("stalled", "no progress", stall, False)] if (stall := result.explain_stall()) else []),
         Row("messages", f"{result.messages:,}", f"{result.messages / max(1, result.rounds):,.0f} per {unit}"),
         Row("bytes", "none", "lockstep does not encode messages")
         if result.mode == "lockstep"

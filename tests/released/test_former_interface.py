@@ -5,9 +5,15 @@ import importlib
 import json
 import pickle
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
+import vicinal
 from tests.released.test_released import python
+from vicinal._compat.overrides import alias_members
+from vicinal.interface.section import explicit_setting
 
 RELEASE = Path(__file__).parent / "1993e9b"
 
@@ -112,10 +118,14 @@ class Levelling(Levelling):
     code = """
 import vicinal
 from vicinal.runner.commands.cli import main
-for result in vicinal.run("pool.toml", virtual=True, out="run", plot=False), vicinal.open_run("run"):
+played = vicinal.run("pool.toml", virtual=True, out="run", plot=False)
+assert (played.family.target, played.family.checks) == (0.5, 3)
+for result in played, vicinal.open_run("run"):
     assert (result.passed, result.checks, result.stalled) == (False, 3, 2)
     assert result.kept_promise and [law.name for law in result.laws] == ["efficiency", "feasibility"]
-assert main(["check", "run"]) == 0
+    assert result.has_passed() and result.explain_stall() is None and result.verdict == "kept"
+for command in ("check run", "run pool.toml --virtual --out again", "export run"):
+    assert main(command.split()) == 0, command
 """
     python("-W", "error", "-c", code, folder=folder)
 
@@ -140,3 +150,45 @@ def test_settings_that_are_now_derived_still_read_as_numbers():
     assert MatchingMechanism(name="apex-matching", cap=7.0).cap == 7.0
     section = PrivateGoodsSection(capacities=[1.0])
     assert (section.eta, section.model_dump()["eta"]) == (25.0, None)
+    assert explicit_setting(section, "eta") is None
+    assert explicit_setting(PrivateGoodsSection(capacities=[1.0], eta=25.0), "eta") == 25.0
+
+
+def test_own_attributes_of_a_former_mechanism_are_not_taken_for_hooks():
+    from vicinal.mechanisms.family import Family
+
+    class Former(Family):
+        diagnostics = True
+
+        def __init__(self):
+            self.target = 0.5
+            self.aim = lambda game: "the aim"
+
+        def laws(self, found):
+            return ["mine"]
+
+    plugin = Former()
+    assert (plugin.target, plugin.diagnostics) == (0.5, True)
+    hooks = plugin.plugin_hooks
+    assert (hooks.target(None), hooks.diagnostics, hooks.checks(None)) == ("the aim", frozenset(), ["mine"])
+
+
+def test_a_metric_named_stalled_does_not_hide_a_stall():
+    stored = vicinal.open_run(next((RELEASE / "runs").iterdir()))
+    result = replace(stored, stalled="no progress", numbers={**stored.numbers, "stalled": 2})
+    for each in (result, replace(result, notices=[]), pickle.loads(pickle.dumps(result))):
+        assert (each.stalled, each.explain_stall(), each.has_passed()) == (2, "no progress", False)
+
+
+@pytest.mark.parametrize("override", ["first", "second", "third"])
+def test_a_member_renamed_twice_is_overridden_under_any_name(override):
+    class Base:
+        def third(self):
+            return ["base"]
+
+    def extend(self):
+        return [*getattr(super(subclass, self), override)(), "override"]
+
+    alias_members(Base, {"first": "second", "second": "third"})
+    subclass = type("Subclass", (Base,), {override: extend})
+    assert subclass().first() == subclass().second() == subclass().third() == ["base", "override"]

@@ -125,7 +125,7 @@ def contract(spec: Scenario, shared: Mapping[str, Any] | None = None) -> dict[st
 
 def lines(evidence: RecordedRun) -> list[Check]:
     """Check a recorded run. Replaced by ``Mechanism.verify``."""
-    return list(evidence.loaded.family.verify(evidence))
+    return list(evidence.loaded.family.plugin_hooks.verify(evidence))
 
 
 def last_step_of(result: Mapping[str, Any] | None) -> int | None:
@@ -227,5 +227,6 @@ def on_network(
     ``DeviationModel.unilateral_payoffs``.
     """
     return {
-        i: Held(pay) for i, pay in stage.lies.unilateral_payoffs(stage.loaded.game(), results, agents).items()
+        i: Held(pay)
+        for i, pay in stage.lies.plugin_hooks.unilateral_payoffs(stage.loaded.game(), results, agents).items()
     }

@@ -63,4 +63,4 @@ def asked(result: Result, name: str) -> Any:
     """Compute an attribute that results had in the first release. Raise KeyError for an unknown name."""
     if name == "targets":
         return dict(result.quantities[0].targets)
-    return all(law.verdict != "fail" for law in result.checks if law.name == ASKED[name])
+    return all(law.verdict != "fail" for law in result.list_run_checks() if law.name == ASKED[name])

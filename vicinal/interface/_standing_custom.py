@@ -26,14 +26,14 @@ class CustomAdapter(StandingAdapter):
 
     @classmethod
     def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
-        top, *keys = (environment.agent_table or "").split(".")
+        top, *keys = (environment.plugin_hooks.agent_table or "").split(".")
         if top != "environment":
             return
         found: Any = section
         for key in keys:
             found = found.get(key) if isinstance(found, dict) else None
         if found is not None:
-            raise invalid(str(environment.agent_table), "given", PRIVATE)
+            raise invalid(str(environment.plugin_hooks.agent_table), "given", PRIVATE)
         if environment.section.model_fields[keys[0]].is_required():
             section.setdefault(keys[0], {})
 
@@ -44,9 +44,9 @@ class CustomAdapter(StandingAdapter):
         return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
 
     def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
-        if self.environment.agent_table is None or base.keys() == {"value"}:
+        if self.environment.plugin_hooks.agent_table is None or base.keys() == {"value"}:
             check_keys(update, (), base)
-        if self.environment.agent_table is None:
+        if self.environment.plugin_hooks.agent_table is None:
             for key, value in update.items():
                 if _outline(value) != _outline(base[key]):
                     raise invalid(
@@ -55,7 +55,7 @@ class CustomAdapter(StandingAdapter):
         return {**base, **update}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        table = self.environment.agent_table
+        table = self.environment.plugin_hooks.agent_table
         if table is None:
             return dict(values)
         entry = values["value"] if values.keys() == {"value"} else dict(values)

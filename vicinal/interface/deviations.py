@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.plugin_base import Plugin
+
 if TYPE_CHECKING:
     from vicinal.interface.game import Game, Results, Rules
     from vicinal.node.protocol import AgentId
 
 
-class DeviationModel:
+class DeviationModel(Plugin):
     """The ways in which an agent can deviate from a mechanism, for ``vicinal deviate``.
 
     Class attributes:

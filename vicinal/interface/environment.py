@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.legend import Legend
+from vicinal.interface.plugin_base import Plugin
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-class Environment:
+class Environment(Plugin):
     """Base class for environments, which define the resources and the agents' private inputs.
 
     Class attributes:
@@ -112,7 +113,9 @@ class Environment:
         """Return None if the components of a partitioned network can share the capacity in proportion to
         their sizes. Otherwise return the reason why they cannot.
         """
-        return None if self.capacity_rule else f'environment.kind = "{self.kind}" has no common capacity'
+        if self.plugin_hooks.capacity_rule:
+            return None
+        return f'environment.kind = "{self.kind}" has no common capacity'
 
     def capacity_use(self, game: Game, results: Results) -> Mapping[str, tuple[float, float]]:
         """Return (amount used, capacity) for each resource. The amount counts only the agents in ``results``,

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.footprint import Footprint
 from vicinal.interface.outcome import OutcomeSpec
+from vicinal.interface.plugin_base import Plugin
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -57,7 +58,7 @@ def later(place: str) -> Any:
     return method
 
 
-class Mechanism:
+class Mechanism(Plugin):
     """Base class for mechanisms. Declare ``protocols`` and ``outcome``, and override only the methods you
     need.
 
@@ -128,7 +129,7 @@ class Mechanism:
         """
         stopping = spec.stopping.model_dump(include={"tolerance", "max_rounds"}, exclude_none=True)
         own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
-        life = self.protocols[spec.synchrony.mode]
+        life = self.plugin_hooks.protocols[spec.synchrony.mode]
         return {"mechanism": spec.mechanism.name, "life": life, **own, "stopping": stopping}
 
     def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
@@ -237,7 +238,7 @@ class Mechanism:
         """
         from vicinal.interface._defaults import check_replay
 
-        checks = list(self.checks(evidence.judged()))
+        checks = list(self.plugin_hooks.checks(evidence.judged()))
         if self._declared_outcome is not None and not self._bundled:
             checks.append(check_replay(self._declared_outcome, evidence))
         return checks

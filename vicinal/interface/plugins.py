@@ -139,7 +139,7 @@ def family(name: str) -> Mechanism:
     if not hasattr(found, "protocols"):
         raise BadFamily(f"{what} has no protocols; declare them, or subclass DirectMechanism")
     # Check only third-party protocols for slow imports. The test suite checks the built-in ones.
-    imported = list(found.protocols.values()) if place.source != "vicinal" else []
+    imported = list(found.plugin_hooks.protocols.values()) if place.source != "vicinal" else []
     if imported:
         from vicinal.interface.direct import DirectMechanism
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import invalid, shown
+from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.network.agent.facts import contract_of
 from vicinal.mechanisms.network.environment import building
 from vicinal.mechanisms.network.environment.valuations import draw_valuations
@@ -65,7 +66,7 @@ def _settings(spec: Scenario) -> dict[str, Any]:
     If the defaults are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
     """
     defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
-    given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
+    given = {key: value for key in defaults if (value := explicit_setting(spec.mechanism, key)) is not None}
     if not _derives_defaults(spec):
         return defaults | given
     relative = [] if "zeta" in given else ["zeta"]
@@ -204,7 +205,7 @@ def _check_unused(mechanism: NetworkMechanism) -> None:
         ("zeta", strong, 'unicast and multicast with balance "strong"'),
         ("xi", mechanism.name == "multicast", "multicast"),
     ):
-        got = getattr(mechanism, key)
+        got = explicit_setting(mechanism, key)
         if got not in (None, _ABSOLUTE[key]) and not used:
             raise invalid(f"mechanism.{key}", f"got {got}", f"no such key: it is a weight of {where}")
 

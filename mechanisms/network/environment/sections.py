@@ -8,7 +8,7 @@ from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model
 from pydantic_core import PydanticCustomError
 
 from vicinal.interface._utility_spelling import infer_family
-from vicinal.interface.section import Section
+from vicinal.interface.section import Section, absent_reads_as
 from vicinal.topologies.files.section import FromFile
 from vicinal.topologies.values import ID_RULE, Number, Seed, Uniform, number
 from vicinal.topologies.values import AgentId as Id
@@ -165,6 +165,7 @@ class NetworkEnvironment(Section):
         return located(rest) or (rest, cls)
 
 
+@absent_reads_as(xi=0.02, zeta=1.0, start=1.0)
 class NetworkMechanism(Section):
     """The settings of a network mechanism and its price dynamics."""
 

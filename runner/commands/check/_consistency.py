@@ -149,7 +149,7 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     except MALFORMED as error:
         flaws = [*list(find_unusual_fields(evidence))[:2], f"the final reports give no result ({error!r})"]
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
-    names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
+    names = [name for name in (*_COUNTS, *sorted(family.plugin_hooks.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:
         # Earlier versions of vicinal wrote fewer fields and used different tolerances. For their runs,
         # compare only the fields that were stored, and skip the pass/fail verdict.

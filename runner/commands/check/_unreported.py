@@ -28,10 +28,10 @@ def verify_reported(evidence: RecordedRun) -> Iterator[Check]:
     mechanism, reports = evidence.loaded.family, evidence.accounts
     missing = {j for report in reports.values() for j in report.get("neighbours", ())} - reports.keys()
     if not missing:
-        yield from mechanism.verify(evidence)
+        yield from mechanism.plugin_hooks.verify(evidence)
         return
     gone = MembershipLog(died={i: 0.0 for i in evidence.whole.agents if i not in reports})
     ended = RunReports(evidence.run, evidence.mode, reports, 0.0, roll=gone)
-    yield from mechanism.checks(judge(evidence.whole, ended))
+    yield from mechanism.plugin_hooks.checks(judge(evidence.whole, ended))
     names = ", ".join(sorted(missing))
     yield unchecked("reported-results", f"cannot be recomputed: {names} took part but reported no result")

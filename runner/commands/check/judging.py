@@ -189,7 +189,11 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
             yield replace(law, verdict="does not apply")
         elif law.verdict == "shown":
             yield law
-    yield from (inapplicable(name, why) for name, why in family.not_applicable.items() if name not in names)
+    yield from (
+        inapplicable(name, why)
+        for name, why in family.plugin_hooks.not_applicable.items()
+        if name not in names
+    )
 
 
 def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool]) -> Check:

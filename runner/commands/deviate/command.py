@@ -91,7 +91,8 @@ class Help(argparse.RawDescriptionHelpFormatter):
 
         lines, every = [], dict(STRATEGIES)
         for family in map(plugins.family, plugins.names()):
-            every |= family.deviations.strategies if family.deviations is not None else {}
+            if (model := family.plugin_hooks.deviations) is not None:
+                every |= model.strategies
         for name, kind in every.items():
             what = " ".join((kind.__doc__ or "").split("\n\n")[0].split()).replace("``", "")
             filled = argparse.HelpFormatter._fill_text(self, f"{name}: {what}", self._width, "  ")
@@ -157,7 +158,7 @@ def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOpti
     from vicinal.interface.nearest import did_you_mean
     from vicinal.runner.commands.deviate.experiment import DeviateOptions
 
-    lies = loaded.family.deviations
+    lies = loaded.family.plugin_hooks.deviations
     if lies is None:
         raise UserError(
             f"{loaded.path}: {loaded.spec.mechanism.name} has no payoffs; expected a scenario that allocates"

@@ -175,7 +175,7 @@ def experiment(
     points: list[DeviationPoint] = []
     for size, strategy in strategies.items():
         parts = {
-            i: with_strategy(part, {**_spec(stage, wish, size), "life": stage.lies.protocol})
+            i: with_strategy(part, {**_spec(stage, wish, size), "life": stage.lies.plugin_hooks.protocol})
             if i in wish.agents
             else part
             for i, part in stage.parts(bound).items()
@@ -251,7 +251,7 @@ def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResu
     ended, results = play(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
     if not ended.rest:
         raise RunFailed(f"honest play: {ended.how}; without an equilibrium there is nothing to compare with")
-    return ended, here.lies.unilateral_payoffs(here.loaded.game(), results, agents)
+    return ended, here.lies.plugin_hooks.unilateral_payoffs(here.loaded.game(), results, agents)
 
 
 def _paid(payoff: Payoff, strategy: Strategy) -> float:

@@ -101,7 +101,7 @@ class ExperimentSetup:
         """The mechanism's ``DeviationModel``, which defines the possible deviations from honest behaviour and
         the payoff of each.
         """
-        found = self.loaded.family.deviations
+        found = self.loaded.family.plugin_hooks.deviations
         assert found is not None
         return found
 

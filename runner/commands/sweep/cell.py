@@ -154,7 +154,7 @@ def _measured(result: Result) -> Row:
     row |= {
         "bytes": result.bytes if virtual else None,
         "virtual_seconds": result.seconds if virtual else None,
-        "kept": result.passed,
+        "kept": result.has_passed(),
         "verdict": result.verdict,
         "play_rounds": result.play_rounds,
         "steps": result.numbers.get("steps"),

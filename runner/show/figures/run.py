@@ -164,7 +164,7 @@ def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
 
     The mechanism's target quantity comes first, if it was recorded and can be computed without a result.
     """
-    aim = loaded.family.target(loaded.game())
+    aim = loaded.family.plugin_hooks.target(loaded.game())
     names = kept.measurements
     found = [
         Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded")

@@ -216,7 +216,7 @@ def _wanted(loaded: LoadedScenario) -> Quantity | None:
     """Return the values that the run should converge to, or None if they are unavailable before it ends."""
     if len(loaded.agents) > AIM_AGENTS or _changing(loaded):
         return None
-    return loaded.family.target(loaded.game())
+    return loaded.family.plugin_hooks.target(loaded.game())
 
 
 def _aim(wanted: Quantity | None) -> ConvergenceTarget | None:

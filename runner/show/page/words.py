@@ -39,8 +39,8 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     discrete = any(column.kind in ("lottery", "actions") for column in get_table(result).named)
     lines = summary(result.quantities, legend, get_table(result).labels)
     return {
-        "kept": result.passed,
-        "converged": result.passed or isinstance(result.numbers.get("infeasible"), str),
+        "kept": result.has_passed(),
+        "converged": result.has_passed() or isinstance(result.numbers.get("infeasible"), str),
         "text": result.verdict,
         "summary": table.common if discrete else [*_efficiency(result), *lines, *_welfare_gap(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
@@ -62,7 +62,7 @@ def _efficiency(result: Result) -> Iterator[str]:
     """Yield a summary line with the run's measured efficiency, if the mechanism does not guarantee an
     optimal outcome.
     """
-    for check in result.checks:
+    for check in result.list_run_checks():
         if check.name == "efficiency" and check.verdict == "does not apply" and check.value:
             yield check.reason
 
@@ -70,9 +70,11 @@ def _efficiency(result: Result) -> Iterator[str]:
 def _welfare_gap(result: Result) -> Iterator[str]:
     """Yield a summary line if a run passed its checks but missed the optimal welfare by more than 0.1 %."""
     welfare, optimum = (result.numbers.get(key) for key in ("welfare", "optimal_welfare"))
-    if result.passed and welfare and optimum and not math.isclose(welfare, optimum, rel_tol=1e-3):
+    if result.has_passed() and welfare and optimum and not math.isclose(welfare, optimum, rel_tol=1e-3):
         yield from (
-            f"welfare {check.text}: {check.reason}" for check in result.checks if check.name == "welfare"
+            f"welfare {check.text}: {check.reason}"
+            for check in result.list_run_checks()
+            if check.name == "welfare"
         )
 
 

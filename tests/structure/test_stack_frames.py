@@ -1,0 +1,20 @@
+"""Test that no code looks at its caller, so that an attribute has the same value for every reader."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+PACKAGES = ("broker", "mechanisms", "node", "runner", "topologies", "vicinal")
+FRAME_ACCESS = re.compile(
+    r"\b(_getframe\w*|currentframe|getouterframes|f_back|f_globals|f_locals|(extract|walk)_stack)\b"
+    r"|\binspect\.stack\b"
+)
+
+
+@pytest.mark.parametrize("package", PACKAGES)
+def test_no_module_inspects_the_call_stack(package):
+    modules = list((ROOT / package).rglob("*.py"))
+    assert modules
+    assert [path for path in modules if FRAME_ACCESS.search(path.read_text("utf-8"))] == []
