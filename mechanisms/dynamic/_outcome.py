@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import _ColumnLayout
+from vicinal.mechanisms.dynamic.schema import dynamic_rules
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
 
 def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
     """Return the outcome table's columns: each player's action in every stage, and its discounted payoff."""
-    rules = game.rules["game"]
+    rules = dynamic_rules(game)["game"]
     if rules["kind"] == "contribution":
         actions = _ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])
     else:

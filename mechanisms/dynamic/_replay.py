@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -10,30 +10,33 @@ from vicinal.interface._comparison import relative_difference
 from vicinal.mechanisms.dynamic import beliefs as public
 from vicinal.mechanisms.dynamic import draws, payoffs
 from vicinal.mechanisms.dynamic.recursion import split
+from vicinal.mechanisms.dynamic.schema import dynamic_inputs, dynamic_rules
 from vicinal.mechanisms.dynamic.solver import solver
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.dynamic.schema import PlayHistory
 
 # The relative error allowed in a recomputed belief or regret.
 ROUNDING = 1e-12
 
 
-def replay(game: Game) -> dict[str, Any]:
+def replay(game: Game) -> PlayHistory:
     """Play the game centrally with honest players, and return the result fields that all agents share."""
+    inputs = dynamic_inputs(game)
     typed, players = payoffs.setting(game)
-    solved = solver(game.rules, players)
+    solved = solver(dynamic_rules(game), players)
     book = solved.book()
     actions: list[tuple[int, ...]] = []
     beliefs, reached = [typed.prior], 0.0
     for stage in range(book.terms.stages):
         flat, regret = book.prescribed(stage, beliefs[-1])
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
-        types = payoffs.types(typed, game.private, actions)[-1]
+        types = payoffs.types(typed, inputs, actions)[-1]
         profile = tuple(
-            draws.action(game.private[i]["secret"], stage, gamma[k][types[k]]) for k, i in enumerate(players)
+            draws.action(inputs[i]["secret"], stage, gamma[k][types[k]]) for k, i in enumerate(players)
         )
         after = public.after(typed, tuple(map(np.array, beliefs[-1])), gamma, profile, book.terms.unexpected)
         actions.append(profile)
@@ -55,17 +58,18 @@ def mismatches(run: FinishedRun) -> Iterator[str]:
     for part in run.finished_components:
         game = run.game.among(part.agents)
         typed, players = payoffs.setting(game)
-        common = replay(game) | {"play_rounds": 2 * game.rules["stages"] * (part.diameter or 0)}
+        history = replay(game)
+        common = {**history, "play_rounds": 2 * dynamic_rules(game)["stages"] * (part.diameter or 0)}
         scales = {"beliefs": 1.0, "residual": typed.scale, "reached": typed.scale}
         for agent in part.reported:
-            own = [profile[players.index(agent)] for profile in common["actions"] if agent in players]
+            own = [profile[players.index(agent)] for profile in history["actions"] if agent in players]
             for field, expected in (common | {"allocation": own}).items():
                 reported = run.results[agent].get(field)
                 if found := _difference(field, reported, expected, scales.get(field)):
                     yield f"agent {agent} reports {found}"
 
 
-def _difference(path: str, reported: Any, expected: Any, scale: float | None) -> str | None:
+def _difference(path: str, reported: object, expected: object, scale: float | None) -> str | None:
     """Describe the first difference between two nested values, or return None. Numbers may differ by rounding
     error relative to ``scale``; if ``scale`` is None, they must be equal.
     """
@@ -74,7 +78,7 @@ def _difference(path: str, reported: Any, expected: Any, scale: float | None) ->
             return f"{path} = {reported!r:.60}; expected {len(expected)} entries"
         found = (_difference(f"{path}[{k}]", reported[k], item, scale) for k, item in enumerate(expected))
         return next(filter(None, found), None)
-    if scale is not None and isinstance(reported, int | float):
+    if scale is not None and isinstance(reported, int | float) and isinstance(expected, int | float):
         same = relative_difference(reported, expected, scale) <= ROUNDING
     else:
         same = reported == expected

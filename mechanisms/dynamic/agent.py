@@ -13,6 +13,7 @@ from vicinal.mechanisms.dynamic import draws
 from vicinal.mechanisms.dynamic import rules as games
 from vicinal.mechanisms.dynamic.book import Beliefs, More, PolicyBook, SolverSettings
 from vicinal.mechanisms.dynamic.recursion import PolicyTable, split
+from vicinal.mechanisms.dynamic.schema import dynamic_input, dynamic_rules
 from vicinal.mechanisms.dynamic.solver import solver
 from vicinal.mechanisms.dynamic.telling import tell
 from vicinal.mechanisms.dynamic.terms import NoEquilibrium, doubtful, playing
@@ -113,7 +114,7 @@ def play(
         ValueError: naming an agent that violated the protocol.
     """
     state = (yield from _prepare(part)) if resume is None else _State(*resume)
-    rules, me, secret = part.rules, part.agent, str(part.private["secret"])
+    rules, me, secret = dynamic_rules(part), part.agent, str(dynamic_input(part)["secret"])
     players = playing(rules, state.agents)
     mine = players.index(me) if me in players else None
     game, terms = games.of(rules, players), SolverSettings.of(rules)
@@ -177,7 +178,7 @@ def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
     """Discover the other agents, compute or receive the strategies of all players, and verify that these form
     an equilibrium. Return the state before the first stage.
     """
-    rules = part.rules
+    rules = dynamic_rules(part)
     routes = yield from survey(part.agent)
     players = playing(rules, routes.agents)
     solved = solver(rules, players)
@@ -192,7 +193,7 @@ def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
         tables=tuple((table.values, table.theta) for table in book.tables),
         sweeps=sweeps,
         residual=found.residual,
-        kind=int(part.private.get("type", 0)),
+        kind=int(dynamic_input(part).get("type", 0)),
         beliefs=(solved.game.prior,),
     )
 
@@ -230,7 +231,9 @@ def _fingerprint(book: PolicyBook, pi: Beliefs) -> str:
     return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
 
 
-def _profile(values: Mapping[AgentId, Any], game: TypedGame, stage: int, known: str) -> tuple[int, ...]:
+def _profile(
+    values: Mapping[AgentId, tuple[int, str]], game: TypedGame, stage: int, known: str
+) -> tuple[int, ...]:
     """Validate the actions that the players revealed in a stage, and return them in order of player id.
 
     Raises:

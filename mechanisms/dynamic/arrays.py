@@ -8,13 +8,15 @@ the batch axis.
 from __future__ import annotations
 
 import functools
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import NDArray
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
+
+    from numpy.typing import ArrayLike
 
 Array = NDArray[np.float64]
 
@@ -57,6 +59,6 @@ def solve(matrix: Array, right: Array) -> Array:
     return b
 
 
-def stacked(rows: Sequence[Any]) -> Array:
+def stacked(rows: Sequence[ArrayLike]) -> Array:
     """Stack rows of equal length into one array."""
     return np.array(rows, float)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -14,10 +14,11 @@ from vicinal.mechanisms.dynamic.recursion import PolicyTable, evaluate, groups_o
 from vicinal.mechanisms.dynamic.simplex import BeliefGrid, grid
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.rules import TypedGame
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
 
 # The size limit of one stage's table of strategies and values, which must fit in one message.
 MOST_BYTES = 900_000
@@ -57,9 +58,18 @@ class SolverSettings:
     relative: bool = False
 
     @classmethod
-    def of(cls, rules: Mapping[str, Any]) -> SolverSettings:
+    def of(cls, rules: DynamicGameRules) -> SolverSettings:
         """Read the settings from the public rules."""
-        return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
+        return cls(
+            endless=rules["endless"],
+            stages=rules["stages"],
+            grid=rules["grid"],
+            unexpected=rules["unexpected"],
+            tolerance=rules["tolerance"],
+            sweeps=rules["sweeps"],
+            refine=rules["refine"],
+            relative=rules.get("relative", False),
+        )
 
     def scale(self, game: TypedGame) -> float:
         """Return the reference magnitude of rewards. The solver's tolerances are fractions of this value.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.dynamic.schema import dynamic_inputs, dynamic_rules
 from vicinal.mechanisms.dynamic.strategies import STRATEGIES
 
 if TYPE_CHECKING:
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results, Rules
     from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.dynamic.arrays import Array
 
 
 class DynamicGameDeviations(DeviationModel):
@@ -36,7 +38,7 @@ class DynamicGameDeviations(DeviationModel):
         from vicinal.runner.errors import UserError
 
         _, players = setting(game)
-        everything = reach.reach(solver(game.rules, players).book())
+        everything = reach.reach(solver(dynamic_rules(game), players).book())
         if everything is None:
             raise UserError(f"the game can reach more than {reach.MOST} beliefs; reduce environment.stages")
         if strangers := [i for i in agents if i not in players]:
@@ -44,10 +46,10 @@ class DynamicGameDeviations(DeviationModel):
         whole = everything
 
         def held(agent: str) -> Payoff:
-            kind = int(game.private[agent]["type"])
+            kind = int(dynamic_inputs(game)[agent]["type"])
 
             def payoff(strategy: Strategy, round_: int) -> float:
-                def choose(q: Any, gamma: Any, x: int, stage: int) -> float:
+                def choose(q: Array, gamma: Array, x: int, stage: int) -> float:
                     pmf = strategy.act(gamma, x, stage) if hasattr(strategy, "act") else gamma[x]
                     return float(q @ pmf)
 

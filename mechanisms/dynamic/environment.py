@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Amounts, Game, PrivateInput, Rules
     from vicinal.interface.legend import Legend
     from vicinal.interface.section import Section
+    from vicinal.mechanisms.dynamic.arrays import Array
+    from vicinal.mechanisms.dynamic.schema import NumberTable
+    from vicinal.mechanisms.dynamic.sections import Player
     from vicinal.topologies.model import Scenario
 
 
@@ -69,7 +72,7 @@ class ExplicitGame(Environment):
             found[i] |= {"type": kind, "name": player.types[kind]}
         return found
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the scenario sections with every player's type listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         for i, player in plain["players"].items():
@@ -86,7 +89,7 @@ class ExplicitGame(Environment):
         """Return each agent's discounted reward, which depends on the actions of all players."""
         return payoffs(game, amounts)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's initial type, for display."""
         kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
         return "[environment.players]  private: the initial type", kind
@@ -152,19 +155,19 @@ class ContributionGame(ExplicitGame):
             found[i] |= {"type": kind, "cost": environment.costs[kind]}
         return found
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the scenario sections with every player's cost listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         types = {i: o["cost"] for i, o in own.items() if "cost" in o}
         return {"environment": {**plain, "types": types}, **_mechanism(spec)}
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's cost, for display."""
         kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
         return "[environment.types]  private: the cost of contributing", kind
 
 
-def _mechanism(spec: Scenario) -> dict[str, Any]:
+def _mechanism(spec: Scenario) -> dict[str, object]:
     """Return the scenario's [mechanism] section, with the default for ``mechanism.unexpected`` filled in.
 
     That key selects how beliefs are updated after an action of probability 0. Its default depends on the
@@ -188,7 +191,7 @@ def _there(named: Collection[str], agents: Sequence[str], key: str) -> None:
             raise Invalid(Problem(key, f"names {shown(i)}", expected))
 
 
-def _check_shapes(players: Mapping[str, Any]) -> None:
+def _check_shapes(players: Mapping[str, Player]) -> None:
     """Check that each player's prior, rewards and type transitions have the right shapes, and that its
     transition probabilities are non-negative and sum to 1.
     """
@@ -211,7 +214,7 @@ def _check_shapes(players: Mapping[str, Any]) -> None:
                 raise Invalid(Problem(f"{key}.moves{where}", got, "numbers >= 0 whose sum is 1"))
 
 
-def _shaped(value: Any, shape: tuple[int, ...], key: str) -> np.ndarray[Any, np.dtype[np.float64]]:
+def _shaped(value: NumberTable, shape: tuple[int, ...], key: str) -> Array:
     expected = f"lists of {' by '.join(map(str, shape))} numbers: types of all players, then actions"
     if key.endswith("moves"):
         expected = f"lists of {' by '.join(map(str, shape))} numbers: actions of all players, type, next type"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
@@ -20,21 +20,25 @@ from vicinal.mechanisms.dynamic import draws, reach
 from vicinal.mechanisms.dynamic import payoffs as paying
 from vicinal.mechanisms.dynamic._replay import mismatches, replay
 from vicinal.mechanisms.dynamic.book import ON
-from vicinal.mechanisms.dynamic.mechanism import DynamicGame
+from vicinal.mechanisms.dynamic.inapplicable_checks import NOT_APPLICABLE
 from vicinal.mechanisms.dynamic.recursion import split
+from vicinal.mechanisms.dynamic.schema import dynamic_inputs, dynamic_rules
 from vicinal.mechanisms.dynamic.solver import solver
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Sequence
 
     from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.dynamic.arrays import Array
+    from vicinal.mechanisms.dynamic.rules import TypedGame
+    from vicinal.mechanisms.dynamic.schema import PlayHistory
     from vicinal.runner.judge.result import Result
 
 # The names of the checks that are specific to dynamic games.
 EQUILIBRIUM, BELIEFS, PLAY = "equilibrium", "beliefs", "prescriptions"
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Evaluate a finished game: solve it again, replay it from the players' private types and random seeds,
     and search for profitable deviations.
 
@@ -62,9 +66,9 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     """
     part = run.finished_components[0]
     game = run.game.among(part.agents)
-    first = run.results[part.reported[0]]
+    first = cast("PlayHistory", run.results[part.reported[0]])
     typed, players = paying.setting(game)
-    book = solver(game.rules, players).book()
+    book = solver(dynamic_rules(game), players).book()
     verdict, terms = book.verify(), book.terms
     if not _well_formed(first, typed, terms.stages):
         # The agent's result is malformed, so compute the statistics from a central replay of the game. The
@@ -72,14 +76,14 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         first = replay(game)
     actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
-    types = paying.types(typed, game.private, actions)
+    types = paying.types(typed, dynamic_inputs(game), actions)
     pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
     for stage, profile in enumerate(actions):
         wrong = max(wrong, _apart(pi, reported[stage]))
         flat, _ = book.prescribed(stage, pi)
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
         due = tuple(
-            draws.action(game.private[i]["secret"], stage, gamma[k][types[stage][k]])
+            draws.action(dynamic_inputs(game)[i]["secret"], stage, gamma[k][types[stage][k]])
             for k, i in enumerate(players)
         )
         astray += due != profile
@@ -118,7 +122,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     }
 
 
-def _well_formed(result: Mapping[str, Any], typed: Any, stages: int) -> bool:
+def _well_formed(result: PlayHistory, typed: TypedGame, stages: int) -> bool:
     """Return whether a result has possible actions, and beliefs of the right shape, for every stage."""
     profiles = typed.profiles()
     possible = [tuple(profile) in profiles for profile in result["actions"]]
@@ -126,12 +130,12 @@ def _well_formed(result: Mapping[str, Any], typed: Any, stages: int) -> bool:
     return possible == [True] * stages and shapes == [typed.types] * (stages + 1)
 
 
-def _apart(ours: Any, theirs: Any) -> float:
+def _apart(ours: Sequence[Sequence[float]], theirs: Sequence[Sequence[float]]) -> float:
     pairs = (pair for p, q in zip(ours, theirs, strict=True) for pair in zip(p, q, strict=True))
     return max(abs(float(a) - float(b)) for a, b in pairs)
 
 
-def _drift(typed: Any, pi: Any, gamma: Any, unexpected: str) -> float:
+def _drift(typed: TypedGame, pi: Sequence[Array], gamma: Sequence[Array], unexpected: str) -> float:
     """Return the largest expected change of a belief. Bayesian beliefs are martingales, so it should be 0."""
     worst = 0.0
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
@@ -177,7 +181,7 @@ def laws(found: Result) -> Iterator[Check]:
         "number of stages in which a player did not act as prescribed",
         "; ".join(found.numbers.get("misreported", ())[:3]) or None,
     )
-    yield from (inapplicable(name, why) for name, why in DynamicGame.not_applicable.items())
+    yield from (inapplicable(name, why) for name, why in NOT_APPLICABLE.items())
     yield shown("welfare", found.welfare, "sum of discounted rewards")
     if found.optimal_welfare is not None:
         yield shown("optimal welfare", found.optimal_welfare, "for a central planner that knows all types")

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
-from vicinal.interface.checks import CONTRACTION, EFFICIENCY, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -13,6 +12,8 @@ from vicinal.interface.mechanism import Mechanism, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.dynamic.book import MOST_BYTES
 from vicinal.mechanisms.dynamic.deviations import DynamicGameDeviations
+from vicinal.mechanisms.dynamic.inapplicable_checks import NOT_APPLICABLE
+from vicinal.mechanisms.dynamic.schema import dynamic_rules
 from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
 from vicinal.mechanisms.dynamic.terms import doubtful, playing
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Game, Rules
     from vicinal.interface.section import Section
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
@@ -56,12 +58,7 @@ class DynamicGame(Mechanism):
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"
-    not_applicable: ClassVar[Mapping[str, str]] = {
-        EFFICIENCY: "an equilibrium with private types need not be efficient",
-        TAXES: "the game has no payments",
-        RATIONALITY: "players cannot opt out of the game",
-        CONTRACTION: "the value recursion is not a contraction",
-    }
+    not_applicable: ClassVar[Mapping[str, str]] = NOT_APPLICABLE
     measures: ClassVar[Mapping[str, str]] = {
         "gain": "expected gain from the best unilateral deviation",
         "learned": "largest distance of a final belief from the true type",
@@ -90,7 +87,7 @@ class DynamicGame(Mechanism):
 
         The update ``intuitive2`` requires every player to have two constant types and two actions.
         """
-        rules = self.rules(spec)
+        rules = cast("DynamicGameRules", self.rules(spec))
         game = rules["game"]
         if "agents" in game:
             types = [len(own["types"]) for own in game["agents"].values()]
@@ -122,8 +119,9 @@ class DynamicGame(Mechanism):
         """
         from vicinal.mechanisms.dynamic.solver import solver
 
-        players = playing(game.rules, sorted(game.private))
-        solved = solver(game.rules, players)
+        rules = dynamic_rules(game)
+        players = playing(rules, sorted(game.private))
+        solved = solver(rules, players)
         book = solved.book()
         found = book.verify()
         return Precheck(
@@ -168,5 +166,5 @@ def spec_rules(spec: Scenario) -> Rules:
     return rules
 
 
-def _moving(rules: Rules) -> bool:
+def _moving(rules: DynamicGameRules) -> bool:
     return any("moves" in own for own in rules["game"].get("agents", {}).values())

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.dynamic import draws
 from vicinal.mechanisms.dynamic import rules as games
+from vicinal.mechanisms.dynamic.schema import dynamic_inputs, dynamic_rules
 from vicinal.mechanisms.dynamic.terms import playing
 
 if TYPE_CHECKING:
@@ -13,17 +14,19 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Amounts, Game
     from vicinal.mechanisms.dynamic.rules import TypedGame
+    from vicinal.mechanisms.dynamic.schema import DynamicGameInput
 
 Profile = tuple[int, ...]
 
 
 def setting(game: Game) -> tuple[TypedGame, tuple[str, ...]]:
     """Return the game with its rewards and transitions as arrays, and the ids of its players."""
-    players = playing(game.rules, sorted(game.private))
-    return games.of(game.rules, players), players
+    rules = dynamic_rules(game)
+    players = playing(rules, sorted(game.private))
+    return games.of(rules, players), players
 
 
-def types(typed: TypedGame, own: Mapping[str, Any], actions: Sequence[Profile]) -> list[Profile]:
+def types(typed: TypedGame, own: Mapping[str, DynamicGameInput], actions: Sequence[Profile]) -> list[Profile]:
     """Return the true types of all players in every stage, and after the last stage."""
     here = tuple(int(own[i]["type"]) for i in typed.agents)
     found = [here]
@@ -43,9 +46,11 @@ def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
     """
     typed, players = setting(game)
     actions = [tuple(map(int, profile)) for profile in zip(*(amounts[i] for i in players), strict=True)]
-    weight = 1.0 - typed.delta if game.rules["endless"] else 1.0
+    weight = 1.0 - typed.delta if dynamic_rules(game)["endless"] else 1.0
     found = dict.fromkeys(amounts, 0.0)
-    for stage, (kind, profile) in enumerate(zip(types(typed, game.private, actions), actions, strict=False)):
+    for stage, (kind, profile) in enumerate(
+        zip(types(typed, dynamic_inputs(game), actions), actions, strict=False)
+    ):
         for k, i in enumerate(players):
             found[i] += weight * typed.delta**stage * float(typed.rewards[k][kind + profile])
     return found
@@ -55,10 +60,13 @@ def best_stage(game: Game) -> dict[str, list[float]] | None:
     """Return the actions that maximise each stage's total reward for the players' true types. Return None if
     types can change between stages.
     """
+    inputs = dynamic_inputs(game)
     typed, players = setting(game)
     if not typed.static:
         return None
-    kind = tuple(int(game.private[i]["type"]) for i in players)
+    kind = tuple(int(inputs[i]["type"]) for i in players)
     best = max(typed.profiles(), key=lambda profile: sum(float(r[kind + profile]) for r in typed.rewards))
     chosen = dict(zip(players, best, strict=True))
-    return {i: [float(chosen[i])] * game.rules["stages"] if i in chosen else [] for i in sorted(game.private)}
+    return {
+        i: [float(chosen[i])] * dynamic_rules(game)["stages"] if i in chosen else [] for i in sorted(inputs)
+    }

@@ -9,14 +9,15 @@ import functools
 import itertools
 import json
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from vicinal.mechanisms.dynamic.arrays import Array
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules, GameDescription
     from vicinal.node.protocol.part import AgentId
 
 CONTRIBUTION = "contribution"
@@ -76,7 +77,7 @@ class TypedGame:
         return max(float(np.abs(reward).max()) for reward in self.rewards)
 
 
-def of(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> TypedGame:
+def of(rules: DynamicGameRules, agents: Sequence[AgentId]) -> TypedGame:
     """Build the game for these agents from the public rules."""
     return _of(json.dumps(rules["game"], sort_keys=True), tuple(sorted(agents)))
 
@@ -88,7 +89,7 @@ def _of(text: str, agents: tuple[AgentId, ...]) -> TypedGame:
     return build(game, agents)
 
 
-def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
+def _contribution(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
     """Build the contribution game (Sinha's thesis, equation 6.22).
 
     All players get the good if at least one contributes, and each contributor pays its cost. Action 1 is to
@@ -119,7 +120,7 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
     )
 
 
-def _tables(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
+def _tables(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
     """Build a game from the rewards, priors and type transitions that the scenario lists for each player."""
     own = [game["agents"][i] for i in agents]
     return TypedGame(

@@ -24,7 +24,7 @@ def _whole(value: tuple[float, ...]) -> tuple[float, ...]:
     return value
 
 
-def _nested(value: Any) -> Any:
+def _nested(value: object) -> object:
     if isinstance(value, list | tuple):
         if not value:
             raise PydanticCustomError("nested", "empty")

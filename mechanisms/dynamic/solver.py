@@ -18,10 +18,11 @@ from vicinal.mechanisms.dynamic.recursion import PolicyTable, Sweep
 from vicinal.mechanisms.dynamic.simplex import BeliefGrid, grid
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
+    from collections.abc import Generator, Sequence
 
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.rules import TypedGame
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
     from vicinal.node.protocol.part import AgentId
 
 # The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
@@ -83,7 +84,7 @@ class Solver:
         return self._book
 
 
-def solver(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> Solver:
+def solver(rules: DynamicGameRules, agents: Sequence[AgentId]) -> Solver:
     """Return the cached solver for the game with these rules and players."""
     told = {"game": rules["game"], "terms": asdict(SolverSettings.of(rules))}
     return _solver(json.dumps(told, sort_keys=True), tuple(sorted(agents)))

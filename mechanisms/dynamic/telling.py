@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.solver import Solver
     from vicinal.node.protocol.part import AgentId
+    from vicinal.node.protocol.protocol import Accepts
 
 # A round number that no run reaches. Agents use it as the broadcast's final round until they learn the real
 # one, and as the upper limit when validating counters in messages.
@@ -77,11 +78,11 @@ def tell(
     return PolicyBook(game, terms, more, tuple(tables)), sweeps
 
 
-def _accepts(solver: Solver) -> Any:
+def _accepts(solver: Solver) -> Accepts:
     game, terms = solver.game, solver.terms
     rules = sum(k * a for k, a in zip(game.types, game.actions, strict=True))
 
-    def accepts(body: Any, src: AgentId) -> bool:
+    def accepts(body: object, src: AgentId) -> bool:
         match body:
             case None:
                 return True
@@ -104,7 +105,7 @@ def _accepts(solver: Solver) -> Any:
     return accepts
 
 
-def _points(more: tuple[Any, ...], types: tuple[int, ...]) -> bool:
+def _points(more: tuple[object, ...], types: tuple[int, ...]) -> bool:
     """Validate the extra points for the belief grid that arrived in a message. ``more`` must hold one list
     of points per player.
     """

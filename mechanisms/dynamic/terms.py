@@ -4,15 +4,16 @@ use this module.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.dynamic.beliefs import KEEP
 from vicinal.node.protocol.errors import TooFew
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from vicinal.mechanisms.dynamic.book import PolicyBook, PolicyVerification
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
     from vicinal.node.protocol.part import AgentId
 
 
@@ -20,7 +21,7 @@ class NoEquilibrium(ValueError):
     """No equilibrium was found at some beliefs, or the recursion did not converge."""
 
 
-def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentId, ...]:
+def playing(rules: DynamicGameRules, agents: Sequence[AgentId]) -> tuple[AgentId, ...]:
     """Return the players among these agents, by ascending id. The other agents only relay.
 
     Raises:
@@ -29,7 +30,7 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
     game = rules["game"]
     named = game.get("agents", game.get("players"))
     players = tuple(sorted(i for i in agents if named is None or i in named))
-    if "agents" in game and (gone := sorted(set(named) - set(players))):
+    if "agents" in game and (gone := sorted(set(game["agents"]) - set(players))):
         raise TooFew(f"{', '.join(gone)} left: the game is not defined without all its players")
     if len(players) < 2:
         raise TooFew(f"{len(players)} of the players left in its component; the game needs at least 2")

@@ -19,7 +19,7 @@ _EXPECTED = (
 )
 
 
-def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, Any]:
+def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, object]:
     """Derive each agent's type (its valuation parameter) from a table of utilities. Add the name of the
     valuation function and the list of possible types to the environment ``section``.
 
@@ -44,7 +44,7 @@ def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, Any
     return types
 
 
-def _has_form(row: Mapping[str, Any], form: str) -> bool:
+def _has_form(row: Mapping[str, object], form: str) -> bool:
     if infer_family(row) != "quadratic" or row.keys() - {"family"} != {"theta", "sigma"}:
         return False
     theta, sigma = row["theta"], row["sigma"]

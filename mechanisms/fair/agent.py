@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair import alone
 from vicinal.mechanisms.fair.nudges import extra
 from vicinal.mechanisms.fair.reports import BadTaxes, reporting, settling
+from vicinal.mechanisms.fair.schema import fair_input, fair_rules
 from vicinal.mechanisms.fair.strategies import nudged, reported
 from vicinal.mechanisms.fair.terms import beliefs_of, posted, setting_of, shared_setting, solver_of, terms_of
 from vicinal.node.consensus.survey import survey
@@ -18,11 +19,10 @@ from vicinal.node.protocol.shapes import optional, reals
 
 if TYPE_CHECKING:
     from collections.abc import Generator
-    from types import ModuleType
 
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.fair.reports import Reports
-    from vicinal.mechanisms.fair.terms import SharingRule
+    from vicinal.mechanisms.fair.terms import SharingRule, TaxTableSolver
     from vicinal.node.protocol import Heard
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.node.protocol.routes import Routes
@@ -54,7 +54,7 @@ class FairSharingResult:
 
 
 def sharing(
-    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
     """Run one agent: announce its type, then compute its share and tax from all agents' announced types.
 
@@ -63,14 +63,15 @@ def sharing(
         resume: always None, because the protocol is replayed from the start after a crash.
         strategy: chooses the reported type; None reports the truth.
     """
+    rules = fair_rules(part)
     kind = _kind(part, strategy)
-    nudge = nudged(strategy, int(part.private["kind"]), kind, part.rules.get("nudge", 0.0))
-    solver, known, table = solver_of(part.rules), None, tuple[float, ...]()
+    nudge = nudged(strategy, int(fair_input(part)["kind"]), kind, rules.get("nudge", 0.0))
+    solver, known, table = solver_of(rules), None, tuple[float, ...]()
     if solver is not None:  # agree on the tax table before any agent reveals its type
         known = yield from survey(part.agent)
         table = yield from agreeing(part, known, solver)
     routes, heard = yield from reporting(part, known, kind, nudge)
-    terms = terms_of(part.rules, heard.counts, table)
+    terms = terms_of(rules, heard.counts, table)
     rounds = (1 if solver is None else 3) * routes.diameter
     more = (0.0, 0.0)
     if heard.nudges:
@@ -82,16 +83,17 @@ def sharing(
 
 
 def buying(
-    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
     """Run one household under peak-load pricing. The household buys the amount of electricity that is best
     for it at the supplier's price. That price depends on the number of households.
 
     No types are revealed. The arguments are those of ``sharing``.
     """
+    rules = fair_rules(part)
     routes = yield from survey(part.agent)
-    kind, nobody = _kind(part, strategy), [0] * (len(part.rules["types"]) - 1)
-    terms = posted(part.rules, (len(routes.agents), *nobody))
+    kind, nobody = _kind(part, strategy), [0] * (len(rules["types"]) - 1)
+    terms = posted(rules, (len(routes.agents), *nobody))
     return (yield from _settled(part, routes, kind, terms, (), 0))
 
 
@@ -101,14 +103,15 @@ def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -
 
     The amount comes on top of its share. Each agent's payment is divided equally among the other agents.
     """
-    setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
+    rules = fair_rules(part)
+    setting, most = shared_setting(rules, agents), rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}
     own = paid.pop(part.agent)
     return heard.nudges[part.agent], own - math.fsum(paid.values()) / (agents - 1)
 
 
 def agreeing(
-    part: AgentConfig, routes: Routes, solver: ModuleType
+    part: AgentConfig, routes: Routes, solver: TaxTableSolver
 ) -> Generator[Say, Heard, tuple[float, ...]]:
     """Agree on a table of taxes for all possible type reports. The agent with the smallest id computes the
     table, and all agents relay and verify it.
@@ -116,9 +119,10 @@ def agreeing(
     Raises:
         BadTaxes, TooFew: at every agent in the same round.
     """
+    rules = fair_rules(part)
     if len(routes.agents) < 2:
         raise TooFew("1 left in its component; redistributing taxes needs at least 2 agents")
-    setting, beliefs, agents = setting_of(part.rules), beliefs_of(part.rules), len(routes.agents)
+    setting, beliefs, agents = setting_of(rules), beliefs_of(rules), len(routes.agents)
     first, size = routes.agents[0], solver.size(len(setting.types), agents)
     table: tuple[float, ...] | None = solver.solve(setting, beliefs, agents) if part.agent == first else None
 
@@ -134,8 +138,8 @@ def agreeing(
 
 
 def _kind(part: AgentConfig, strategy: Strategy | None) -> int:
-    own: int = part.private["kind"]
-    return own if strategy is None else reported(strategy, own, part.rules["types"])
+    own: int = fair_input(part)["kind"]
+    return own if strategy is None else reported(strategy, own, fair_rules(part)["types"])
 
 
 def _settled(

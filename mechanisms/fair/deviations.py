@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.fair.schema import fair_results
 from vicinal.mechanisms.fair.strategies import STRATEGIES
 
 if TYPE_CHECKING:
@@ -39,4 +40,4 @@ class FairSharingDeviations(DeviationModel):
         """
         from vicinal.mechanisms.fair.judge import payoff
 
-        return {i: payoff(game, results, i) for i in agents}
+        return {i: payoff(game, fair_results(results), i) for i in agents}

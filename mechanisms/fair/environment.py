@@ -14,6 +14,7 @@ from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.fair.allocation import allocate
+from vicinal.mechanisms.fair.schema import fair_inputs, fair_results, fair_rules
 from vicinal.mechanisms.fair.sections import TypesEnvironment
 from vicinal.mechanisms.fair.valuations import value
 from vicinal.node.consensus.sealed import drawn_secret
@@ -47,17 +48,18 @@ class Types(Environment):
 
         Scenarios with the ``grid`` valuation have no capacity to divide.
         """
-        return 'valuation = "grid" has no capacity' if game.rules["valuation"] == "grid" else None
+        return 'valuation = "grid" has no capacity' if fair_rules(game)["valuation"] == "grid" else None
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
         """Return how much of the good the agents in ``results`` receive in total, and its capacity.
 
         Return an empty dict for the electricity model (valuation ``grid``), which has no capacity.
         """
-        used = sum(result["allocation"][0] for result in results.values())
-        return {} if game.rules["valuation"] == "grid" else {"the good": (used, game.rules["capacity"])}
+        rules = fair_rules(game)
+        used = sum(result["allocation"][0] for result in fair_results(results).values())
+        return {} if rules["valuation"] == "grid" else {"the good": (used, rules["capacity"])}
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the environment's ``capacity`` setting from a dict of capacities by good. Raise ``Invalid``
         unless there is exactly one good.
         """
@@ -87,7 +89,7 @@ class Types(Environment):
             for i, kind in zip(agents, kinds, strict=True)
         }
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's type listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
         return {"environment": {**plain, "values": {i: o["theta"] for i, o in own.items()}}}
@@ -96,9 +98,9 @@ class Types(Environment):
         """Return the shares that maximise the sum of valuations minus the supply cost."""
         from vicinal.mechanisms.fair.terms import setting_of
 
-        setting = setting_of(game.rules).at(0.0)
+        setting = setting_of(fair_rules(game)).at(0.0)
         shares = allocate(setting, counts_of(game))
-        return {i: [shares[own["kind"]]] for i, own in game.private.items()}
+        return {i: [shares[own["kind"]]] for i, own in fair_inputs(game).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return what the agent's share is worth to an agent of its type."""
@@ -109,14 +111,14 @@ class Types(Environment):
         from vicinal.mechanisms.fair.terms import setting_of
 
         supplied = math.fsum(x[0] for x in amounts.values())
-        return super().welfare(game, amounts) - setting_of(game.rules).supply_cost(supplied)
+        return super().welfare(game, amounts) - setting_of(fair_rules(game)).supply_cost(supplied)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's type, for display."""
         return "[environment.values]  private: the type theta", {"theta": own["theta"]}
 
 
-def rules_of(environment: Any) -> Rules:
+def rules_of(environment: TypesEnvironment) -> Rules:
     """Return the public parameters of the environment."""
     return {
         "valuation": environment.valuation,
@@ -131,18 +133,18 @@ def rules_of(environment: Any) -> Rules:
 
 def counts_of(game: Game) -> tuple[int, ...]:
     """Return the number of agents of each type."""
-    kinds = [own["kind"] for own in game.private.values()]
-    return tuple(kinds.count(k) for k in range(len(game.rules["types"])))
+    kinds = [own["kind"] for own in fair_inputs(game).values()]
+    return tuple(kinds.count(k) for k in range(len(fair_rules(game)["types"])))
 
 
-def _kinds(environment: Any, agents: Sequence[str], seed: int) -> list[int]:
+def _kinds(environment: TypesEnvironment, agents: Sequence[str], seed: int) -> list[int]:
     """Return the index of each agent's type.
 
     Raises:
         Invalid: for unknown or missing agents, unknown types, or counts with the wrong sum.
     """
     if environment.values is not None:
-        return _given(environment, agents)
+        return _given(environment.values, environment.types, agents)
     rng = np.random.default_rng(seed if environment.seed is None else environment.seed)
     if environment.counts is None:
         weather, priors = environment.beliefs
@@ -161,8 +163,7 @@ def _kinds(environment: Any, agents: Sequence[str], seed: int) -> list[int]:
     return [int(k) for k in rng.permutation(every)]
 
 
-def _given(environment: Any, agents: Sequence[str]) -> list[int]:
-    given, types = environment.values, environment.types
+def _given(given: Mapping[str, float], types: Sequence[float], agents: Sequence[str]) -> list[int]:
     problems = [
         Problem(
             f"environment.values.{i}",

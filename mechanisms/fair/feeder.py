@@ -39,20 +39,20 @@ class Feeder:
 
     grid: str
     time: str
-    buses: Mapping[str, Any]
-    lines: Sequence[tuple[Any, Any]]
+    buses: Mapping[str, int]
+    lines: Sequence[tuple[int, int]]
     demand: Mapping[str, float]
     often: Callable[[float], float]
 
 
-def neighbours(buses: Mapping[str, Any], lines: Iterable[tuple[Any, Any]]) -> list[tuple[str, str]]:
+def neighbours(buses: Mapping[str, int], lines: Iterable[tuple[int, int]]) -> list[tuple[str, str]]:
     """Return the pairs of loads that are neighbours along the power lines. A bus without loads is merged into
     the nearest bus that has a load.
 
     Raises:
         ValueError: if not all loads are connected.
     """
-    at: dict[Any, list[str]] = {}
+    at: dict[int, list[str]] = {}
     for load in sorted(buses):
         at.setdefault(buses[load], []).append(load)
     grid: nx.Graph = nx.Graph(lines)
@@ -168,7 +168,7 @@ def _agent_ids(names: Sequence[str]) -> list[str]:
     return [f"{k}-{clean(name)}" for k, name in enumerate(names)]
 
 
-def _connections(net: Any) -> list[tuple[Any, Any]]:
+def _connections(net: Any) -> list[tuple[int, int]]:
     """Return the pairs of buses that a line, a transformer or a closed bus coupler joins."""
     couplers = net.switch[(net.switch.et == "b") & net.switch.closed]
     ends = [

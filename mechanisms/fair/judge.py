@@ -25,15 +25,18 @@ from vicinal.mechanisms.fair.dominant import largest_eps
 from vicinal.mechanisms.fair.environment import counts_of
 from vicinal.mechanisms.fair.interim import expected, joined
 from vicinal.mechanisms.fair.nudges import extra
+from vicinal.mechanisms.fair.schema import fair_inputs, fair_results, fair_rules
 from vicinal.mechanisms.fair.strategies import nudged, reported
 from vicinal.mechanisms.fair.terms import beliefs_of, setting_of, shared_setting, terms_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from vicinal.interface.deviations import Payoff
-    from vicinal.interface.game import FinishedRun, Game, Results, Rules
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.interface.strategies.strategy import Strategy
     from vicinal.mechanisms.fair.beliefs import Counts
+    from vicinal.mechanisms.fair.schema import FairSharingRules, StoredSharingResult
     from vicinal.runner.judge.result import Result
 
 # The relative rounding error that the checks allow. For amounts of the good it is relative to the largest
@@ -42,7 +45,7 @@ EXACT = 1e-9
 _PRESCRIBED = "prescribed-shares"
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' shares and taxes with those that their true types should give. Each connected
     component of the network is evaluated separately.
 
@@ -68,12 +71,13 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         efficient: whether the mechanism guarantees the optimum.
         amount_scale, tax_scale: the scales for relative errors of amounts and of money.
     """
+    results = fair_results(run.results)
     held = [
-        _hold(run.game.among(part.agents), {i: run.results[i] for i in part.reported}, part.reported)
+        _hold(run.game.among(part.agents), {i: results[i] for i in part.reported}, part.reported)
         for part in run.finished_components
     ]
-    taxes = {i: float(run.results[i]["tax"]) for part in run.finished_components for i in part.reported}
-    first, rules = held[0], run.game.rules
+    taxes = {i: float(results[i]["tax"]) for part in run.finished_components for i in part.reported}
+    first, rules = held[0], fair_rules(run.game)
     return {
         "allocation": {i: x for h in held for i, x in h["allocation"].items()},
         "due": {i: x for h in held for i, x in h["due"].items()},
@@ -96,12 +100,13 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _eps_max(game: Game) -> float | None:
-    if game.rules["mechanism"] != "fair":
+    rules = fair_rules(game)
+    if rules["mechanism"] != "fair":
         return None
-    return largest_eps(setting_of(game.rules).at(0.0), len(game.private))
+    return largest_eps(setting_of(rules).at(0.0), len(game.private))
 
 
-def _compulsory(rules: Rules) -> str:
+def _compulsory(rules: FairSharingRules) -> str:
     """Return the reason why individual rationality is not guaranteed, or "" if it is."""
     if rules["mechanism"] == "clarke" and rules["minimum"] > 0.0:
         return "every agent must receive the minimum and pay for it"
@@ -114,18 +119,19 @@ def _compulsory(rules: Rules) -> str:
     return ""
 
 
-def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
+def _hold(game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]) -> dict[str, Any]:
     """Compute the errors, incentives and welfare in one connected component of the network. ``heard`` lists
     the component's agents that returned a result.
     """
-    setting, counts = setting_of(game.rules), counts_of(game)
-    kinds = {i: game.private[i]["kind"] for i in heard}
-    due = terms_of(game.rules, counts, _table({i: results[i] for i in heard})).shares
+    rules = fair_rules(game)
+    setting, counts = setting_of(rules), counts_of(game)
+    kinds = {i: fair_inputs(game)[i]["kind"] for i in heard}
+    due = terms_of(rules, counts, _table({i: results[i] for i in heard})).shares
     efficient = allocate(setting.at(0.0), counts)
     got = {i: float(results[i]["allocation"][0]) for i in heard}
     worth = {i: setting.value(x, kinds[i]) for i, x in got.items()}
     at_stake = max(setting.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
-    benchmark = replace(setting, minimum=0.0) if game.rules["mechanism"] == "peak-price" else setting
+    benchmark = replace(setting, minimum=0.0) if rules["mechanism"] == "peak-price" else setting
     peak, numbers = math.fsum(got.values()), range(len(setting.types))
     best = math.fsum(n * x for n, x in zip(counts, efficient, strict=True))
     missing = max(0.0, setting.minimum - min(got.values()))
@@ -149,29 +155,30 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
     }
 
 
-def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float]:
+def _gains(game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]) -> Iterator[float]:
     """Yield, for each agent and each possible type, what the agent would have gained by reporting that
     type instead.
 
     If taxes are anonymous, agents with the same type and report are evaluated only once.
     """
-    by_name = game.rules.get("taxes") == "unique"
-    places = {(game.private[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
+    rules = fair_rules(game)
+    by_name = rules.get("taxes") == "unique"
+    places = {(fair_inputs(game)[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
     for (_, said, _), i in places.items():
         paid = payoff(game, results, i)
-        yield from (paid(kind, 0) - paid(said, 0) for kind in range(len(game.rules["types"])))
+        yield from (paid(kind, 0) - paid(said, 0) for kind in range(len(rules["types"])))
 
 
-def payoff(game: Game, results: Results, agent: str) -> Payoff:
+def payoff(game: Game, results: Mapping[str, StoredSharingResult], agent: str) -> Payoff:
     """Return an agent's payoff as a function of its strategy or reported type index.
 
     The other reports stay fixed. For the Bayesian mechanism, the payoff is the expectation over their types.
     """
-    rules, own = game.rules, int(game.private[agent]["kind"])
+    rules, own = fair_rules(game), int(fair_inputs(game)[agent]["kind"])
     setting, others = setting_of(rules), [0] * len(rules["types"])
     # Count the other agents' reported types. For an agent that returned no result, use its true type.
     for i in game.private:
-        others[results[i]["kind"] if i in results else game.private[i]["kind"]] += i != agent
+        others[results[i]["kind"] if i in results else fair_inputs(game)[i]["kind"]] += i != agent
     table, most = _table(results), rules.get("nudge", 0.0)
 
     def against(kind: int, nudge: float, others: Counts) -> float:
@@ -180,7 +187,7 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
         more = extra(shared_setting(rules, sum(others) + 1), share, kind, nudge, most) if nudge else 0.0
         return setting.value(share + nudge, own) - terms.taxes[kind] - more
 
-    def paid(strategy: Any, round_: int) -> float:
+    def paid(strategy: Strategy | int, round_: int) -> float:
         kind = strategy if isinstance(strategy, int) else reported(strategy, own, rules["types"])
         nudge = nudged(strategy, own, kind, most)
         if rules["mechanism"] != "fair-bayesian":
@@ -193,7 +200,7 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
     return paid
 
 
-def _table(results: Results) -> tuple[float, ...]:
+def _table(results: Mapping[str, StoredSharingResult]) -> tuple[float, ...]:
     """Return the agents' agreed table of taxes for all possible type reports, or () if they use none."""
     return next((tuple(r["table"]) for r in results.values()), ())
 

@@ -12,6 +12,7 @@ from vicinal.mechanisms.fair.expected import NotTruthful
 from vicinal.mechanisms.fair.interim import externality, gains
 from vicinal.mechanisms.fair.nudges import bound
 from vicinal.mechanisms.fair.program import Unsolved, profiles
+from vicinal.mechanisms.fair.schema import fair_rules
 from vicinal.mechanisms.fair.terms import (
     beliefs_of,
     expected_taxes,
@@ -36,7 +37,7 @@ def dominant(game: Game) -> Precheck:
     """Refuse the run if no taxes make truthful reporting dominant at its fairness parameter eps. In either
     case, report the largest eps that works.
     """
-    setting, agents = setting_of(game.rules), len(game.private)
+    setting, agents = setting_of(fair_rules(game)), len(game.private)
     limit = largest_eps(setting.at(0.0), agents)
     high = witness(setting, agents)
     if high is not None:
@@ -61,12 +62,13 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
 
     The conditions are not necessary, so feasibility is decided by constructing the taxes.
     """
-    beliefs, agents = beliefs_of(game.rules), len(game.private)
-    setting = shared_setting(game.rules, agents)
+    rules = fair_rules(game)
+    beliefs, agents = beliefs_of(rules), len(game.private)
+    setting = shared_setting(rules, agents)
     try:
-        if (solver := solver_of(game.rules)) is None:
+        if (solver := solver_of(rules)) is None:
             room = cycles.room(gains(setting, beliefs, agents))
-            expected_taxes(game.rules, counts_of(game))
+            expected_taxes(rules, counts_of(game))
         else:
             room = solver.room(setting, beliefs, agents, solver.solve(setting, beliefs, agents))
             rounding = tables.BALANCED * tables.largest(setting, agents)
@@ -89,11 +91,11 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
         "eps": setting.eps,
         "room": f"{room:.6g}  (smallest expected loss from a misreport under balanced taxes)",
     }
-    if game.rules["taxes"] == "unique":
+    if rules["taxes"] == "unique":
         facts["room"] = f"{room:.6g}  (smallest loss from a misreport in the iterated elimination)"
-    nudge = game.rules["nudge"]
-    if (nudge or thorough) and game.rules["taxes"] == "balanced" and beliefs.independent:
-        limit = bound(setting_of(game.rules), beliefs, agents)
+    nudge = rules["nudge"]
+    if (nudge or thorough) and rules["taxes"] == "balanced" and beliefs.independent:
+        limit = bound(setting_of(rules), beliefs, agents)
         if nudge and not nudge < limit:
             return Precheck(
                 refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: with a larger "

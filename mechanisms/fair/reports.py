@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.fair.schema import fair_input, fair_rules
 from vicinal.node.consensus.sealed import sealed, surveyed
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.errors import AgentError
@@ -65,11 +66,12 @@ def reporting(
     Raises:
         BrokenSeal: at every agent in the same round.
     """
-    types, most = len(part.rules["types"]), float(part.rules.get("nudge", 0.0))
+    rules = fair_rules(part)
+    types, most = len(rules["types"]), float(rules.get("nudge", 0.0))
 
     accepts = row(integer(0, types - 1), real(-most, most)) if most else integer(0, types - 1)
 
-    value, secret = (kind, nudge) if most else kind, part.private["secret"]
+    value, secret = (kind, nudge) if most else kind, fair_input(part)["secret"]
     context = part.context("types")
     if routes is None:
         routes, opening = yield from surveyed(part.agent, value, secret, context, accepts)
@@ -125,7 +127,7 @@ def settling(
     """
     own = hashlib.sha256(repr([round(x * GRAIN) for x in computed]).encode()).digest()
 
-    def accepts(body: Any, src: AgentId) -> bool:
+    def accepts(body: object, src: AgentId) -> bool:
         return type(body) is bytes and len(body) == len(own)
 
     heard = yield Say(own, kind="settling", accepts=accepts, record=dict(record))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.strategies.bundled import Scale, Shift
 from vicinal.interface.strategies.strategy import Strategy
@@ -48,7 +48,7 @@ STRATEGIES: Mapping[str, type[Strategy]] = {
 }
 
 
-def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
+def reported(strategy: Strategy, kind: int, types: Sequence[float]) -> int:
     """Return the index of the type that an agent with this strategy reports.
 
     A strategy that distorts the utility reports the nearest type, or the lower one in a tie.
@@ -60,7 +60,7 @@ def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
     return min(range(len(types)), key=lambda k: (abs(types[k] - claimed), k))
 
 
-def nudged(strategy: Any, kind: int, said: int, most: float) -> float:
+def nudged(strategy: Strategy | int | None, kind: int, said: int, most: float) -> float:
     """Return how much of the good an agent requests on top of its share, if its true type is ``kind`` and it
     reports ``said``.
 

@@ -7,7 +7,7 @@ results, and the runner uses them to evaluate misreports.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Protocol
 
 from vicinal.mechanisms.fair import alone, expected, nudges, tables
 from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
@@ -18,8 +18,8 @@ from vicinal.node.protocol.errors import TooFew
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-    from types import ModuleType
 
+    from vicinal.mechanisms.fair.schema import FairSharingRules
     from vicinal.mechanisms.fair.tables import Table
 
 Counts = tuple[int, ...]
@@ -37,7 +37,23 @@ class SharingRule:
     taxes: tuple[float, ...]
 
 
-def setting_of(rules: Mapping[str, Any]) -> SharingProblem:
+class TaxTableSolver(Protocol):
+    """The functions of a module that computes and verifies a table of taxes."""
+
+    def size(self, types: int, agents: int) -> int:
+        """Return the number of entries in the table."""
+
+    def solve(self, setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
+        """Return the table that best deters agents from misreporting their types."""
+
+    def room(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
+        """Return the smallest loss from a misreport. It is negative if a misreport is profitable."""
+
+    def fault(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
+        """Describe why a table is invalid; return None if it is valid."""
+
+
+def setting_of(rules: FairSharingRules) -> SharingProblem:
     """Build the sharing problem from the public rules."""
     return SharingProblem(
         form=rules["valuation"],
@@ -50,7 +66,7 @@ def setting_of(rules: Mapping[str, Any]) -> SharingProblem:
     )
 
 
-def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
+def dominant(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return fair shares, with taxes that make truthful reporting dominant.
 
     Raises:
@@ -69,7 +85,7 @@ def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     return SharingRule(allocate(setting, counts), tuple(taxes))
 
 
-def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
+def clarke(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return efficient shares with Clarke taxes. An agent's tax includes the cost of its minimum share."""
     setting = setting_of(rules)
     shares, best = allocate(setting, counts), setting.welfare(counts)
@@ -81,7 +97,7 @@ def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     return SharingRule(shares, tuple(taxes))
 
 
-def shared_setting(rules: Mapping[str, Any], agents: int) -> SharingProblem:
+def shared_setting(rules: FairSharingRules, agents: int) -> SharingProblem:
     """Build the sharing problem. If agents may request changes to their shares (nudges), reserve enough of
     the good to cover those requests.
     """
@@ -89,12 +105,12 @@ def shared_setting(rules: Mapping[str, Any], agents: int) -> SharingProblem:
     return nudges.held_back(setting_of(rules), agents, most) if most else setting_of(rules)
 
 
-def beliefs_of(rules: Mapping[str, Any]) -> Beliefs:
+def beliefs_of(rules: FairSharingRules) -> Beliefs:
     """Build the common prior from the public rules."""
     return Beliefs(tuple(rules["weather"]), tuple(map(tuple, rules["priors"])))
 
 
-def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
+def bayesian(rules: FairSharingRules, counts: Counts, table: Table = ()) -> SharingRule:
     """Return fair shares, with taxes that make truthful reporting optimal in expectation.
 
     Args:
@@ -114,7 +130,7 @@ def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Sha
     return SharingRule(shares, tuple(t if n else 0.0 for t, n in zip(taxes, counts, strict=True)))
 
 
-def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> tuple[float, ...]:
+def expected_taxes(rules: FairSharingRules, counts: Counts, table: Table = ()) -> tuple[float, ...]:
     """Return each type's tax in the Bayesian mechanism. Raise ``NotTruthful`` if no taxes make truthful
     reporting optimal in expectation.
     """
@@ -133,7 +149,7 @@ def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) 
     return expected.most(setting, beliefs, counts, afterwards=rules["rationality"] == "ex-post")
 
 
-def solver_of(rules: Mapping[str, Any]) -> ModuleType | None:
+def solver_of(rules: FairSharingRules) -> TaxTableSolver | None:
     """Return the module that computes and verifies the tax table, or None if no table is needed."""
     if rules["mechanism"] != "fair-bayesian":
         return None
@@ -142,7 +158,7 @@ def solver_of(rules: Mapping[str, Any]) -> ModuleType | None:
     return None if beliefs_of(rules).independent else tables
 
 
-def posted(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
+def posted(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return each type's demand and payment at the supplier's price."""
     setting = setting_of(rules)
     price = posted_price(setting, beliefs_of(rules).prior, sum(counts))
@@ -151,7 +167,7 @@ def posted(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
 
 
 # Mechanism name -> outcome function.
-RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
+RULES: Mapping[str, Callable[[FairSharingRules, Counts], SharingRule]] = {
     "fair": dominant,
     "fair-bayesian": bayesian,
     "clarke": clarke,
@@ -159,7 +175,7 @@ RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
 }
 
 
-def terms_of(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
+def terms_of(rules: FairSharingRules, counts: Counts, table: Table = ()) -> SharingRule:
     """Return each type's share and tax under the mechanism named in the rules. ``table`` holds precomputed
     taxes, which only the Bayesian mechanism uses.
     """

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node.consensus._progress import ProgressMonitor
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Factory, Protocol
 
@@ -25,7 +24,7 @@ _FEWEST_ROUNDS = 1000
 _REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
 
 
-def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> int | None:
+def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | None:
     """Return a number of rounds within which play would converge in exact arithmetic. If play takes
     longer, the cause is floating-point error.
 
@@ -64,12 +63,12 @@ class AsynchronousStalls:
     applies. Without a proof, a ``ProgressMonitor`` follows the demands.
     """
 
-    def __init__(self, rules: Mapping[str, Any]) -> None:
+    def __init__(self, rules: GoodsRules) -> None:
         self._rules = rules
         self._monitor = ProgressMonitor(enabled=bool(rules.get("detect_stall")))
         self._reason: str | None = None
 
-    def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: Any) -> Protocol:
+    def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: object) -> Protocol:
         """Wrap the stopping protocol ``counters`` so that the agents also stop if play makes no more
         progress.
         """

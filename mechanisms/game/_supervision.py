@@ -14,8 +14,9 @@ from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol import together
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
+    from collections.abc import Callable, Generator
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Heard, Protocol, Say
 
@@ -27,7 +28,7 @@ PROGRESS = 0.999
 def supervise(
     play: Callable[[int | None, Any], Protocol],
     stopping: Callable[[Any], Protocol],
-    rules: Mapping[str, Any],
+    rules: GoodsRules,
     size: tuple[int, int],
     bound: float,
     setup: tuple[Any, ...],

@@ -15,6 +15,7 @@ from typing import Protocol as Interface
 import numpy as np
 
 from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, PlayResult, measurements
 from vicinal.node.consensus.counters import counter
 from vicinal.node.protocol import Say
@@ -122,7 +123,7 @@ class BlockSetup:
 
 
 def play_together(
-    setting: BlockSetup, crowd: ContractBatch[Any], counters: StopCounters
+    setting: BlockSetup, crowd: ContractBatch[View], counters: StopCounters
 ) -> Generator[BlockMessages, Outside, dict[AgentId, PlayResult]]:
     """Play best responses for a group of agents at once, and return each agent's result. Play ends at the
     round limit, or when ``counters`` detects a round in which all agents had converged.
@@ -192,10 +193,10 @@ class _Measurements(Generic[View]):
 
 def _say(
     setting: BlockSetup,
-    crowd: ContractBatch[Any],
+    crowd: ContractBatch[View],
     said: Matrix,
     counters: StopCounters,
-    measured: _Measurements[Any] | None,
+    measured: _Measurements[View] | None,
     k: int,
 ) -> Say:
     """Build this round's outgoing message for the group's k-th agent, and attach that agent's
@@ -216,5 +217,6 @@ def bytes_of(part: AgentConfig, others: int) -> int:
 
     The constants are twice the measured sizes.
     """
-    numbers = len(part.rules.get("capacities", ())) or int(part.rules.get("features", 1))
+    rules = goods_rules(part.rules)
+    numbers = len(rules.get("capacities", ())) or int(rules.get("features", 1))
     return 600 + others * (len(part.agent) + 16 + 16 * numbers)

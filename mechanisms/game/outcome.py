@@ -5,11 +5,12 @@ public rules.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Matrix
 
 
@@ -57,12 +58,12 @@ def rows_of(message: Matrix | None) -> tuple[tuple[float, ...], ...]:
     return () if message is None else tuple(map(tuple, message.tolist()))
 
 
-def goods_of(rules: Mapping[str, Any]) -> int:
+def goods_of(rules: GoodsRules) -> int:
     """Return the number of private goods K, or of features P of a public good."""
     return len(rules["capacities"]) if "capacities" in rules else int(rules["features"])
 
 
-def scale_of(rules: Mapping[str, Any], agents: int) -> float:
+def scale_of(rules: GoodsRules, agents: int) -> float:
     """Return the reference quantity of goods for allocation errors. The allowed error is this quantity
     times ``stopping.tolerance``.
 

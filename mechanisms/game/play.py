@@ -19,7 +19,7 @@ from vicinal.node.protocol.numbers import Matrix
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from vicinal.interface.contract import Contract, Outcome
+    from vicinal.interface.contract import Contract, Outcome, View
     from vicinal.interface.learning import Learning
 
 Snapshot = tuple[Matrix, float, bool, int, Any]
@@ -86,7 +86,7 @@ class PlayResult:
 
 
 def repeated_play(
-    contract: Contract[Any],
+    contract: Contract[View],
     learning: Learning,
     rest: ConvergenceTest | float,
     max_rounds: int | None = None,
@@ -173,7 +173,7 @@ def repeated_play(
         message = reply
 
 
-def _best(contract: Contract[Any]) -> Answer:
+def _best(contract: Contract[View]) -> Answer:
     return lambda round_, view: contract.best_response(view)
 
 

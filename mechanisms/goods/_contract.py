@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from vicinal.interface.contract import Contract
 
 if TYPE_CHECKING:
+    import numpy as np
     from numpy.typing import NDArray
 
     from vicinal.node.protocol.numbers import Vector
@@ -31,5 +32,5 @@ class GoodsContract(Contract[Any], Protocol):
         """The derivative of the agent's allocation with respect to its demand, for each good."""
 
     @property
-    def repeated(self) -> NDArray[Any]:
+    def repeated(self) -> NDArray[np.intp]:
         """The indices of the message rows that relay other agents' demands."""

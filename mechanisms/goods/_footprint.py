@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
 from vicinal.interface.footprint import Footprint
+from vicinal.mechanisms.game._schema import goods_rules
 
 if TYPE_CHECKING:
     from vicinal.interface.footprint import ProblemSize
@@ -68,7 +69,7 @@ def _estimate_reply(spec: Scenario, size: ProblemSize) -> int:
     from vicinal.mechanisms.goods._scales import search_reason
     from vicinal.mechanisms.goods._search.bracket import CANDIDATES, ROWS
 
-    rules = plugins.family(spec.mechanism.name).rules(spec)
+    rules = goods_rules(plugins.family(spec.mechanism.name).rules(spec))
     return (
         8 * CANDIDATES * ROWS * spec.environment.goods if search_reason(rules, size.private.values()) else 0
     )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -18,6 +18,7 @@ from vicinal.node.utilities.many import _join_quadratics
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
@@ -37,7 +38,7 @@ class QuadraticProblem:
     capacities: Sequence[float] | None
 
     @classmethod
-    def build(cls, rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]]) -> QuadraticProblem | None:
+    def build(cls, rules: GoodsRules, own: Mapping[str, Mapping[str, object]]) -> QuadraticProblem | None:
         """Return the problem, or None unless all utilities are separable quadratics without bounds."""
         joined, shape = _join_quadratics(own.values()), (len(own), goods_of(rules))
         if joined is None or joined.goods != math.prod(shape):

@@ -20,6 +20,7 @@ from vicinal.node.utilities.many import _join_quadratics
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Mapping
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.consensus.extremes import Numbers
     from vicinal.node.protocol import Heard, Protocol
     from vicinal.node.protocol.numbers import Matrix, Vector
@@ -71,7 +72,7 @@ class Scales:
         """The denominator of relative tax errors when almost no money changes hands."""
         return float((self.least_price * self.amount).sum())
 
-    def complete(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
+    def complete(self, rules: GoodsRules) -> GoodsRules:
         """Return the public rules with a default for ``stopping.scale``, the quantity to which allocation
         errors are compared. The default is the largest typical share of any good.
 
@@ -115,7 +116,7 @@ def _magnitudes(utility: Utility) -> Matrix:
     return np.asarray(np.abs(columns))
 
 
-def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
+def derive(maxima: Numbers, rules: GoodsRules, agents: int) -> Scales:
     """Compute the problem's typical share and price, and choose between best response and the price search.
 
     ``maxima`` is the element-wise maximum of ``contribute`` over all agents.
@@ -151,12 +152,12 @@ def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     return Scales(amount, price, flattest, search if may_search(rules) and not coupled else None)
 
 
-def may_search(rules: Mapping[str, Any]) -> bool:
+def may_search(rules: GoodsRules) -> bool:
     """Return whether the rules allow the price search."""
     return rules.get("solver") in ("auto", "price-search")
 
 
-def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Scales:
+def foresee(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> Scales:
     """Compute centrally the typical share and price on which agents with these utility functions
     will agree.
     """
@@ -167,7 +168,7 @@ def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Sca
     return derive(tuple(maxima.tolist()), rules, len(own))
 
 
-def search_reason(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> str | None:
+def search_reason(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> str | None:
     """Return why agents with these utilities use the price search, or None if they do not."""
     return foresee(rules, own).search if may_search(rules) else None
 

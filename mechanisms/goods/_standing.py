@@ -58,7 +58,7 @@ class GoodsAdapter(StandingAdapter):
                 expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
                 raise invalid("environment.floor", f"got {shown(own['floor'])}", expected)
 
-    def describe_terms(self) -> dict[str, Any]:
+    def describe_terms(self) -> dict[str, object]:
         return {key: x for key, x in super().describe_terms().items() if key not in ("floors", "ceilings")}
 
     def list_capacities(self) -> dict[str, float]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
@@ -33,7 +34,8 @@ if TYPE_CHECKING:
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    return part.rules["learning"] == "cournot" and not part.rules.get("detect_stall")
+    rules = goods_rules(part.rules)
+    return rules["learning"] == "cournot" and not rules.get("detect_stall")
 
 
 def longest(part: AgentConfig, agents: int) -> int:
@@ -61,7 +63,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     if searches:
         return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
     games = [game_of(parts[i], utilities[i], tables[i]) for i in members]
-    rules, first = parts[members[0]].rules, tables[members[0]]
+    rules, first = goods_rules(parts[members[0]].rules), tables[members[0]]
     limit = sufficient_rounds(rules, first.certificate.bound, first.routes.diameter)
     setting = BlockSetup(
         members,

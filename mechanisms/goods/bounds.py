@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, Problem, listed
 from vicinal.interface.nearest import did_you_mean
@@ -68,7 +68,7 @@ def without(own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
     return {i: {key: v for key, v in utility.items() if key not in KEYS} for i, utility in own.items()}
 
 
-def _each(environment: PrivateGoodsSection, value: PerGood, key: str) -> list[Any]:
+def _each(environment: PrivateGoodsSection, value: PerGood, key: str) -> list[float]:
     if not isinstance(value, tuple):
         return [value] * environment.goods
     if len(value) != environment.goods:

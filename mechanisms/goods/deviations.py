@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods.schema import goods_results
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -35,8 +37,8 @@ class GoodsDeviations(DeviationModel):
         from vicinal.mechanisms.goods.strategies import claiming, message
 
         messages = messages_of(results)
-        if search_reason(game.rules, game.private.values()):
-            contracts = responding_contracts(rebuild_seats(game), results)
+        if search_reason(goods_rules(game.rules), game.private.values()):
+            contracts = responding_contracts(rebuild_seats(game), goods_results(results))
         else:
             contracts = rebuild(game).contracts
 

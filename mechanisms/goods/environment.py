@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import invalid, listed
 from vicinal.interface.mechanism import later
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods import _settings, bounds, sections
 from vicinal.topologies.valuations import draw_utilities, spelt
 
@@ -60,7 +61,7 @@ class PrivateGoodsEnvironment(Environment):
         _settings.check_problem(spec, own)
         return own
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the ``[environment]`` settings for a problem with the given capacities. If the user named
         the goods, the settings include those names.
         """
@@ -72,7 +73,7 @@ class PrivateGoodsEnvironment(Environment):
         names = getattr(spec.environment, "names", None)
         return {"good": list(names)} if names else {}
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the scenario's sections in explicit form: ``utilities`` lists every agent's utility, and
         ``environment`` includes the curvature bound eta that applies.
         """
@@ -86,7 +87,7 @@ class PrivateGoodsEnvironment(Environment):
         """Return the allocation that maximises welfare, or raise UtilityError if there is none."""
         from vicinal.mechanisms.goods.judge import environment_of
 
-        best = environment_of(game.rules, game.private).optimum()
+        best = environment_of(goods_rules(game.rules), game.private).optimum()
         return {i: x.tolist() for i, x in best.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
@@ -107,11 +108,13 @@ class PrivateGoodsEnvironment(Environment):
             "capacities",
             "features",
         }
-        if usual and (problem := QuadraticProblem.build(game.rules, {i: game.private[i] for i in amounts})):
+        if usual and (
+            problem := QuadraticProblem.build(goods_rules(game.rules), {i: game.private[i] for i in amounts})
+        ):
             return dict(zip(amounts, problem.evaluate(amounts), strict=True))
         return super().worth(game, amounts)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return the utility's formula and parameters for display."""
         given = {key: value for key, value in own.items() if key != "family"}
         return _PRIVATE[own["family"]].format(own.get("class")), own.get("parameters", given)

@@ -8,6 +8,7 @@ import math
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import AsynchronousStalls
 from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, LocalGame, PlayResult, measurements
 from vicinal.mechanisms.goods.agent import GoodsSetup, game_of, prepare, utility_of
@@ -43,7 +44,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         ValueError: for an unknown mechanism or stopping rule, or dynamics other than Cournot.
         NoGuarantee: see ``vicinal.mechanisms.goods.agent.prepare``.
     """
-    rules = part.rules
+    rules = goods_rules(part.rules)
     if rules["learning"] != "cournot":
         # Refuse learning rules that average past messages. In asynchronous mode, the average would depend on
         # how often each agent happens to run.

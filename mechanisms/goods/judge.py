@@ -4,30 +4,34 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, TAXES, Check, inapplicable, measured, shown
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import scale_of
 from vicinal.mechanisms.goods._quadratic import QuadraticProblem
 from vicinal.mechanisms.goods._scales import NEGLIGIBLE, Scales, foresee, may_search, search_reason
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
 from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
+from vicinal.mechanisms.goods.schema import goods_inputs, goods_results
 from vicinal.node.utilities import BoundedUtility, build
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
     from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods.optimum import GoodsProblem
+    from vicinal.mechanisms.goods.schema import GoodsInput, StoredAllocationResult
     from vicinal.node.protocol.numbers import Vector
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' results with the central optimum, separately for each connected component.
 
     Returns:
@@ -53,9 +57,10 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     Raises:
         UtilityError: if the optimum cannot be computed.
     """
-    results = run.results
+    results = goods_results(run.results)
     held = [
-        _hold(run.game, run.game.among(part.agents).rules, part, results) for part in run.finished_components
+        _hold(run.game, goods_rules(run.game.among(part.agents).rules), part, results)
+        for part in run.finished_components
     ]
     worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
     firsts = [results[part.reported[0]] for part in run.finished_components]
@@ -93,12 +98,12 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "spectral_radius": None,
         "observed_rate": rate,
         "tolerance": worst.tolerance,
-        **_of_bounds(run.game.private, allocation, max(h.reference for h in held)),
+        **_of_bounds(goods_inputs(run.game.private), allocation, max(h.reference for h in held)),
         **searched,
     }
 
 
-def _of_search(held: list[_GoodsComparison]) -> dict[str, Any]:
+def _of_search(held: list[_GoodsComparison]) -> dict[str, object]:
     reason = next((h.scales.search for h in held if h.scales.search), None)
     if reason is None:
         return {}
@@ -113,8 +118,8 @@ def _no_contraction(reason: str) -> Check:
 
 
 def _of_bounds(
-    own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, list[float]], largest: float
-) -> dict[str, Any]:
+    own: Mapping[str, GoodsInput], allocation: Mapping[str, list[float]], largest: float
+) -> dict[str, object]:
     held = [(i, utility) for i, utility in _bounded(own) if i in allocation]
     if not held:
         return {}
@@ -174,7 +179,7 @@ def _shares(found: Result) -> Iterator[Check]:
         yield measured("bounds", beyond, found.tolerance, text, group=group)
 
 
-def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector]) -> list[int]:
+def inside(own: Mapping[str, Mapping[str, object]], allocation: Mapping[str, Vector]) -> list[int]:
     """Count, for each good, the agents whose share is strictly between their floor and their ceiling."""
     held = dict(_bounded(own))
     # A share this close to a bound counts as at the bound, to allow for rounding in the optimal price.
@@ -190,7 +195,7 @@ def undetermined(game: Game) -> str | None:
     """Return a warning if floors or ceilings on shares may keep best responses from converging. Return None
     if convergence is proved.
     """
-    free = inside(game.private, environment_of(game.rules, game.private).optimum().allocation)
+    free = inside(game.private, environment_of(goods_rules(game.rules), game.private).optimum().allocation)
     if min(free):
         return None
     return (
@@ -199,7 +204,7 @@ def undetermined(game: Game) -> str | None:
     )
 
 
-def _bounded(own: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, BoundedUtility]]:
+def _bounded(own: Mapping[str, Mapping[str, object]]) -> list[tuple[str, BoundedUtility]]:
     built = ((i, build(utility)) for i, utility in own.items() if "floor" in utility or "ceiling" in utility)
     return [(i, utility) for i, utility in built if isinstance(utility, BoundedUtility)]
 
@@ -259,7 +264,7 @@ class _GoodsComparison:
 
 
 def _hold(
-    game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]
+    game: Game, rules: GoodsRules, part: Component, results: Mapping[str, StoredAllocationResult]
 ) -> _GoodsComparison:
     own = {i: game.private[i] for i in part.agents}
     environment: QuadraticProblem | GoodsProblem | None = QuadraticProblem.build(rules, own)
@@ -294,12 +299,12 @@ def _hold(
     )
 
 
-def _distance(found: Mapping[str, Any], wanted: Mapping[str, Any]) -> float:
+def _distance(found: Mapping[str, Sequence[float] | Vector], wanted: Mapping[str, Vector]) -> float:
     """Return the largest absolute difference between an agent's vector in ``found`` and in ``wanted``."""
-    return float(np.abs(np.subtract(list(found.values()), [wanted[i] for i in found])).max())
+    return float(np.abs(np.array(list(found.values())) - np.array([wanted[i] for i in found])).max())
 
 
-def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
+def _accuracy(rules: GoodsRules, agents: int, largest: float) -> tuple[float, float]:
     """Return the divisor that turns an allocation error into a relative error, and the largest relative
     error allowed.
 
@@ -312,7 +317,7 @@ def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[fl
     return largest, tolerance * max(1.0, scale / largest)
 
 
-def environment_of(rules: Mapping[str, Any], utilities: Mapping[str, Mapping[str, Any]]) -> GoodsProblem:
+def environment_of(rules: GoodsRules, utilities: Mapping[str, Mapping[str, object]]) -> GoodsProblem:
     """Build the welfare maximisation problem for these public rules and the agents' utilities."""
     built = {agent: build(utility) for agent, utility in utilities.items()}
     if may_search(rules) and (scales := foresee(rules, utilities.values())).search:

@@ -15,15 +15,16 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.goods import private_contraction, public_contraction
 from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM, MAXIMUM_NORM, NoGuarantee
 from vicinal.node.consensus.extremes import maximum, minimum
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Mapping
+    from collections.abc import Generator, Iterable
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods.private_contraction import Condition
     from vicinal.node.consensus.extremes import Numbers
     from vicinal.node.protocol import Heard, Routes, Say
@@ -81,7 +82,7 @@ def condition_of(mechanism: str) -> Condition:
 
 
 def agree(
-    routes: Routes, rules: Mapping[str, Any], utility: Utility
+    routes: Routes, rules: GoodsRules, utility: Utility
 ) -> Generator[Say, Heard, ContractionCertificate]:
     """Agree with all other agents on the damping factor xi and the price scale delta, and return them with
     their contraction bound.
@@ -101,7 +102,7 @@ def agree(
             return certificate
 
 
-def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, Any]) -> ContractionCertificate:
+def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: GoodsRules) -> ContractionCertificate:
     """Compute centrally the parameters and contraction bound that the agents get from ``agree``, bit for bit.
 
     Raises:
@@ -126,7 +127,7 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
 
 
 def choose(
-    routes: Routes, rules: Mapping[str, Any], utility: Utility
+    routes: Routes, rules: GoodsRules, utility: Utility
 ) -> Generator[ExtremumQuery, Numbers, ContractionCertificate]:
     """Choose the damping factor xi and the price scale delta by the method that ``rules["parameters"]``
     names.

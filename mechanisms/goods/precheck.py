@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.game import Precheck
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._scales import search_reason
 from vicinal.mechanisms.goods.judge import undetermined
 from vicinal.mechanisms.goods.parameters import foreseen
@@ -75,7 +76,7 @@ def outlook(game: Game) -> ContractionEstimate:
         NoGuarantee: if the agents would refuse to play.
         ValueError: if a parameter is invalid.
     """
-    rules = game.rules
+    rules = goods_rules(game.rules)
     hears = {i: tuple(sorted(game.graph.successors(i))) for i in game.private}
     routes = lockstep.run({i: survey(i) for i in game.private}, hears).results
     utilities = {i: build(own) for i, own in game.private.items()}
@@ -91,19 +92,20 @@ def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
 
     If the settings alone guarantee this, return None unless ``thorough`` asks for the bound anyway.
     """
-    if reason := search_reason(game.rules, game.private.values()):
+    rules = goods_rules(game.rules)
+    if reason := search_reason(rules, game.private.values()):
         return Precheck(facts={"solver": f"price-search, because {reason}"})
-    always = game.rules["parameters"] in ("tuned", "eta") and all(
+    always = rules["parameters"] in ("tuned", "eta") and all(
         build(u).separable for u in game.private.values()
     )
-    if always and not game.rules.get("bounded") and (not thorough or len(game.private) > CERTIFIED):
+    if always and not rules.get("bounded") and (not thorough or len(game.private) > CERTIFIED):
         return None
     try:
         seen = outlook(game)
     except (ValueError, NoGuarantee) as error:
         return Precheck(refuse=f"mechanism: {error}")
     agreed, radius = seen.certificate, seen.spectral_radius
-    doubt = seen.warning() or (undetermined(game) if game.rules.get("bounded") else None)
+    doubt = seen.warning() or (undetermined(game) if rules.get("bounded") else None)
     facts = {
         "xi": agreed.xi,
         "delta": agreed.delta,

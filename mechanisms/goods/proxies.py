@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -124,7 +124,7 @@ class Proxies(ABC):
         """Return the agent's initial message, in which its own demand and all relayed demands are zero."""
         return np.zeros(self.shape)
 
-    def accepts(self, body: Any, src: AgentId) -> bool:
+    def accepts(self, body: object, src: AgentId) -> bool:
         """Return whether a message body is a float64 array of shape (agents + 1, goods)."""
         return type(body) is np.ndarray and body.shape == self.shape and body.dtype == np.float64
 

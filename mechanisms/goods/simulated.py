@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.game import Workload
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import scale_of
 from vicinal.mechanisms.goods.judge import environment_of
 from vicinal.runner.judge.simulated_run import diameter, settles
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.game._schema import GoodsRules
+    from vicinal.mechanisms.game.outcome import AllocationResult
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Draw = Callable[["nx.DiGraph", random.Random], "tuple[Rules, dict[AgentId, PrivateInput]]"]
@@ -114,14 +117,14 @@ def freely(draw: Draw) -> Draw:
 
 
 def allocation(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Check a simulated run, and describe each problem found.
 
     The allocation must be accurate, and no agent may stop early. The sum of taxes must be finite and
     independent of the order of addition.
     """
-    rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
+    rules, first = goods_rules(next(iter(parts.values())).contract), next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {diameter(parts)}"
     yield from accurate(parts, results)
@@ -130,9 +133,9 @@ def allocation(
 
 
 def accurate(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], *, free: bool = False
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], *, free: bool = False
 ) -> Iterator[str]:
-    rules = next(iter(parts.values())).contract
+    rules = goods_rules(next(iter(parts.values())).contract)
     stopping = rules["stopping"]
     first = next(iter(results.values()))
     stop = "stopped" if free else "play_rounds"
@@ -152,7 +155,7 @@ def accurate(
 
 
 def free_allocation(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Check a simulated asynchronous run, and describe each problem found. The allocation must be accurate,
     and all agents must stop in the same round of termination detection.
@@ -163,7 +166,7 @@ def free_allocation(
     yield from accurate(parts, results, free=True)
 
 
-def share_of(rules: Mapping[str, Any]) -> float:
+def share_of(rules: GoodsRules) -> float:
     """Return the factor by which the stopping threshold is multiplied under the run's learning dynamics.
     It is 1 for Cournot dynamics, and 1/2 for dynamics that also use messages from earlier rounds.
     """

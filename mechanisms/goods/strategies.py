@@ -80,7 +80,7 @@ def is_public(contract: GoodsContract) -> bool:
     return bool(getattr(contract, "_public", False))
 
 
-def claiming(contract: Any, strategy: Strategy) -> Any:
+def claiming(contract: GoodsContract, strategy: Strategy) -> GoodsContract:
     """Return the agent's contract (allocation and tax rule), with its true utility replaced by the strategy's
     misreported one.
 
@@ -103,7 +103,7 @@ def message(
     strategy: Strategy,
     contract: GoodsContract,
     side: GoodsContract,
-    view: Any,
+    view: object,
     round_: int,
 ) -> Matrix:
     """Return the message that the agent sends under its strategy.

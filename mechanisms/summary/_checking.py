@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
 from vicinal.mechanisms.summary import EchoContract
 from vicinal.mechanisms.summary import agent as scalable
@@ -28,7 +29,11 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
     hears = {i: part.in_neighbours for i, part in parts.items()}
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
-    rules, agents, diameter = parts[first].contract, ground[first].tree.agents, ground[first].tree.diameter
+    rules, agents, diameter = (
+        goods_rules(parts[first].contract),
+        ground[first].tree.agents,
+        ground[first].tree.diameter,
+    )
     terms = {i: scalable.agree(ground[i].tree, utilities[i], rules) for i in parts}
     agreed = terms[first]
     rest = scalable.rest_of(agreed, ground[first]._completed(rules), agents)

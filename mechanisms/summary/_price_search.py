@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._search.seats import Seat, _share, _UpperLimit
 from vicinal.mechanisms.goods._search.sums import sum_by_tree
 from vicinal.mechanisms.summary import AnchoredContract, AnchoredPublicContract, SummaryParameters
@@ -32,7 +33,7 @@ def on_tree(
     """Prepare one agent for the price search on a spanning tree. The outcome follows the "anchored" variant
     of the summary mechanism, with the same weight for every agent.
     """
-    rules, n = part.rules, tree.agents
+    rules, n = goods_rules(part.rules), tree.agents
     public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
     terms = SummaryParameters(
         weight=weight,

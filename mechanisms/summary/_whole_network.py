@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, play_together
 from vicinal.mechanisms.game.outcome import goods_of
@@ -42,7 +43,7 @@ def start_whole_network(parts: Mapping[AgentId, AgentConfig]) -> Block | None:
 
     Invalid input also gives None, because the per-agent set-up names the agent in its error.
     """
-    rules, own = next(iter(parts.values())).rules, [part.private for part in parts.values()]
+    rules, own = goods_rules(next(iter(parts.values())).rules), [part.private for part in parts.values()]
     if rules["variant"] != "anchored" or rules["stopping"]["rule"] != "counters":
         return None
     if not all(part.hears and part.hears == part.heard_by for part in parts.values()):
@@ -70,7 +71,7 @@ def _play(
     curvatures: tuple[Matrix, Matrix],
     scales: Scales | None,
 ) -> Block:
-    rules, agents, (low, high) = next(iter(parts.values())).rules, len(parts), curvatures
+    rules, agents, (low, high) = goods_rules(next(iter(parts.values())).rules), len(parts), curvatures
     rules = scales.complete(rules) if scales else rules
     tree = yield from elect_tree(edges)
     # The per-agent protocol exchanges message layouts in this round. Here the layouts are derived from the

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
@@ -55,7 +56,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     members = tuple(sorted(parts))
     if (whole := start_whole_network({i: parts[i] for i in members})) is not None:
         return (yield from whole)
-    rules = parts[members[0]].contract
+    rules = goods_rules(parts[members[0]].contract)
     utilities = {i: utility_of(parts[i]) for i in members}
     ground = yield from one_by_one(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}

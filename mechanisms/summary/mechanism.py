@@ -10,6 +10,7 @@ from vicinal.interface.errors import invalid, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.mechanism import later
 from vicinal.interface.section import Section
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._scales import search_reason
 from vicinal.mechanisms.goods.deviations import GoodsDeviations
 from vicinal.mechanisms.goods.mechanism import GoodsMechanism, shared_rules
@@ -118,7 +119,7 @@ class TreeSummary(GoodsMechanism):
         """Predict the price scale and whether convergence is proved. Both depend on the utilities and not on
         the graph.
         """
-        if reason := search_reason(game.rules, game.private.values()):
+        if reason := search_reason(goods_rules(game.rules), game.private.values()):
             return Precheck(facts={"solver": f"price-search, because {reason}"})
         try:
             agreed = foreseen_terms(game)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.interface.game import Workload
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods.simulated import accurate, freely, nobody_early, share_of
 from vicinal.runner.judge.simulated_run import graph_of
 
@@ -71,7 +72,7 @@ def summary(
     if first.agents != len(parts):
         yield f"N = {first.agents}, expected {len(parts)}"
     if first.play_rounds != rules["stopping"].get("max_rounds"):
-        yield from nobody_early(first.play_rounds, depth, records, share_of(rules))
+        yield from nobody_early(first.play_rounds, depth, records, share_of(goods_rules(rules)))
 
 
 def free_summary(

@@ -22,6 +22,8 @@ from vicinal.runner.record.parquet import RecordError
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
+
 # The games to solve, as (discount factor, belief update after an action of probability 0). The first three
 # are the cases in Sinha's thesis.
 GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
@@ -70,7 +72,7 @@ class SolvedGame:
 
 def solve(delta: float, unexpected: str) -> SolvedGame:
     """Run agents that solve, verify and play the public-good game with the discount factor ``delta``."""
-    rules = {
+    rules: DynamicGameRules = {
         "game": {
             "kind": "contribution",
             "delta": delta,

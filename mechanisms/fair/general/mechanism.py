@@ -248,7 +248,7 @@ class FairSharing(SealedMechanism[float]):
         yield Say(None, kind="settled", accepts=shapes.exactly(type(None)), record=record)
         return Allocation([share], tax)
 
-    def judge(self, run: FinishedRun) -> dict[str, Any]:
+    def judge(self, run: FinishedRun) -> dict[str, object]:
         """Return the welfare and the violation of each guarantee."""
         own = cast("FairSharing", _instantiate(run.game.rules))
         tables = [own._tabulate(sorted(part.agents)) for part in run.finished_components]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair.disparity import deviation, gini
 from vicinal.mechanisms.fair.reproduction.points import HIGHS
@@ -11,6 +11,9 @@ from vicinal.runner.show.figures.canvas import BLUE, DASHES, GREEN, GREY, ORANGE
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
+
+    from matplotlib.axes import Axes
+    from matplotlib.typing import ColorType
 
     from vicinal.mechanisms.fair.reproduction.points import FairnessPoint, Room
 
@@ -35,7 +38,7 @@ def draw_all(points: Sequence[FairnessPoint], rooms: Sequence[Room], directory: 
     return paths
 
 
-def _figure_16(axes: Any, points: Sequence[FairnessPoint]) -> None:
+def _figure_16(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     for high, colour, dashes in zip(HIGHS, _COLOURS, DASHES, strict=False):
         curve = sorted((p.eps, gini(p.worth())) for p in points if (p.valuation, p.high) == ("linear", high))
         x, y = zip(*curve, strict=True)
@@ -44,7 +47,7 @@ def _figure_16(axes: Any, points: Sequence[FairnessPoint]) -> None:
     _frame(axes, "Gini index of utilities, 50 agents, linear valuations", "Gini index")
 
 
-def _figure_17(axes: Any, rooms: Sequence[Room]) -> None:
+def _figure_17(axes: Axes, rooms: Sequence[Room]) -> None:
     x = [r.eps for r in rooms]
     curves = (
         ([r.room for r in rooms], "A: slack in the incentive constraints", BLUE, "solid", 6, 6),
@@ -60,7 +63,7 @@ def _figure_17(axes: Any, rooms: Sequence[Room]) -> None:
     _frame(axes, "Bayesian incentives and their sufficient condition, 100 households", "money")
 
 
-def _figure_18(axes: Any, points: Sequence[FairnessPoint]) -> None:
+def _figure_18(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     grid = sorted((p.eps, p) for p in points if (p.mechanism, p.valuation) == ("fair", "grid"))
     x = [eps for eps, _ in grid]
     index = [100.0 * gini(p.worth()) for _, p in grid]
@@ -78,7 +81,7 @@ def _figure_18(axes: Any, points: Sequence[FairnessPoint]) -> None:
     _frame(axes, "Disparity of utilities among 100 households, ten of the high type", "Gini index, %")
 
 
-def _frame(axes: Any, title: str, what: str) -> None:
+def _frame(axes: Axes, title: str, what: str) -> None:
     axes.set_title(title)
     axes.set_xlabel("eps")
     axes.set_ylabel(what)
@@ -87,5 +90,5 @@ def _frame(axes: Any, title: str, what: str) -> None:
     axes.set_axisbelow(True)
 
 
-def _name(axes: Any, x: float, y: float, text: str, colour: Any, shift: tuple[int, int]) -> None:
+def _name(axes: Axes, x: float, y: float, text: str, colour: ColorType, shift: tuple[int, int]) -> None:
     axes.annotate(text, (x, y), xytext=shift, textcoords="offset points", color=colour, path_effects=[halo()])

@@ -20,11 +20,11 @@ from vicinal.topologies.generators import agent_ids
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.interface.game import Rules
+    from vicinal.mechanisms.fair.schema import FairSharingRules
 
 # The parameters of two examples in Sinha's thesis: the households of sections 5.2.1 and 5.7 (GRID), and the
 # linear valuations of section 5.6 (LINEAR).
-GRID: Rules = {
+GRID: FairSharingRules = {
     "valuation": "grid",
     "types": [5.0, 15.0],
     "cost": 0.3,
@@ -33,7 +33,7 @@ GRID: Rules = {
     "weather": [1.0],
     "priors": [[0.9, 0.1]],
 }
-LINEAR: Rules = {**GRID, "valuation": "linear", "types": [0.75, 1.0], "cost": 0.0, "minimum": 0.0}
+LINEAR: FairSharingRules = {**GRID, "valuation": "linear", "types": [0.75, 1.0], "cost": 0.0, "minimum": 0.0}
 HOUSEHOLDS, LIKELY = 100, 10
 SHARERS, HIGHS = 50, (9, 24, 39)
 LARGEST = {"linear": 14.25, "grid": 0.2}  # the largest fairness parameter eps plotted, by valuation
@@ -87,12 +87,12 @@ class Room:
     room: float
 
 
-def wanted(*, quick: bool) -> list[tuple[str, Rules, int, int, float]]:
+def wanted(*, quick: bool) -> list[tuple[str, FairSharingRules, int, int, float]]:
     """List the runs that the figures need, each as (mechanism, rules, number of agents, number of
     high-type agents, fairness parameter eps).
     """
     steps = 8 if quick else 19
-    found: list[tuple[str, Rules, int, int, float]] = [("clarke", GRID, HOUSEHOLDS, LIKELY, 0.0)]
+    found: list[tuple[str, FairSharingRules, int, int, float]] = [("clarke", GRID, HOUSEHOLDS, LIKELY, 0.0)]
     for high in HIGHS:
         found += [("fair", LINEAR, SHARERS, high, eps) for eps in spaced(LARGEST["linear"], steps)]
     every = sorted({*spaced(LARGEST["grid"], steps), 0.025})
@@ -104,7 +104,7 @@ def spaced(largest: float, steps: int) -> list[float]:
     return [largest * k / steps for k in range(steps + 1)]
 
 
-def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> FairnessPoint:
+def play(mechanism: str, rules: FairSharingRules, agents: int, high: int, eps: float) -> FairnessPoint:
     """Run the agents in synchronous rounds on a star graph, and return each type's share and tax.
 
     Raises:
@@ -118,7 +118,7 @@ def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> Fa
     found = lockstep.run(
         {i: sharing(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}
     )
-    came_to: dict[int, set[Any]] = {0: set(), 1: set()}
+    came_to: dict[int, set[tuple[float, float]]] = {0: set(), 1: set()}
     for i, result in found.results.items():
         came_to[own[i]["kind"]].add((result.allocation[0], result.tax))
     if any(len(every) != 1 for every in came_to.values()):
@@ -142,7 +142,7 @@ def rooms(*, quick: bool) -> Iterator[Room]:
         )
 
 
-def plain(points: list[FairnessPoint], rooms: list[Room]) -> dict[str, Any]:
+def plain(points: list[FairnessPoint], rooms: list[Room]) -> dict[str, object]:
     """Convert the results to JSON-serialisable data."""
     return {"points": [asdict(p) for p in points], "rooms": [asdict(r) for r in rooms]}
 

@@ -16,8 +16,9 @@ import numpy as np
 from vicinal.mechanisms.goods._scales import bounds_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._scales import Scales
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
@@ -142,7 +143,7 @@ class RootSearch:
     For a public good, it searches for the level of each feature instead.
     """
 
-    def __init__(self, rules: Mapping[str, Any], scales: Scales) -> None:
+    def __init__(self, rules: GoodsRules, scales: Scales) -> None:
         self._public = "features" in rules
         units = (scales.amount if self._public else scales.price).tolist()
         targets = rules.get("capacities", [0.0] * len(units))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -15,8 +15,9 @@ from vicinal.mechanisms.goods.optimum import GoodsProblem, Optimum
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.interface.game import Results
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.mechanisms.goods.schema import StoredAllocationResult
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
@@ -26,7 +27,7 @@ class SearchedGoods(GoodsProblem):
     optimal shares or prices need not be unique.
     """
 
-    def __init__(self, rules: Mapping[str, Any], utilities: Mapping[str, Utility], scales: Scales) -> None:
+    def __init__(self, rules: GoodsRules, utilities: Mapping[str, Utility], scales: Scales) -> None:
         super().__init__(scales.amount.size, utilities)
         self._rules, self._scales, self._public = rules, scales, "features" in rules
 
@@ -47,7 +48,7 @@ class SearchedGoods(GoodsProblem):
             return Optimum(common, own, self.welfare(common), np.empty(0))
         return Optimum(own, common, self.welfare(own), root)
 
-    def violation(self, results: Results) -> float:
+    def violation(self, results: Mapping[str, StoredAllocationResult]) -> float:
         """Return the largest relative violation of the optimality conditions, without using the search.
 
         Marginal values must equal prices except at a bound. Private goods must have one price and add up to

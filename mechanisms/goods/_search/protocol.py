@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import AllocationResult, goods_of, rows_of
 from vicinal.mechanisms.game.play import measurements
 from vicinal.mechanisms.goods._scales import bounds_of, may_search
@@ -139,4 +140,5 @@ def reply_bytes(part: AgentConfig) -> int:
     """Return the size in bytes of one agent's reply to a batch of candidate prices, or 0 if the rules exclude
     the price search.
     """
-    return 8 * CANDIDATES * ROWS * goods_of(part.rules) if may_search(part.rules) else 0
+    rules = goods_rules(part.rules)
+    return 8 * CANDIDATES * ROWS * goods_of(rules) if may_search(rules) else 0

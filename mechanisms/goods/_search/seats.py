@@ -12,15 +12,17 @@ from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._search.sums import sum_by_routes
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.proxies import Proxies
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
+    from collections.abc import Callable, Generator
 
     from vicinal.interface.contract import Outcome
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.goods._contract import GoodsContract
     from vicinal.mechanisms.goods._scales import Scales
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
@@ -48,7 +50,7 @@ class Seat:
         total: the protocol that sums an array over all agents.
     """
 
-    rules: Mapping[str, Any]
+    rules: GoodsRules
     scales: Scales
     contract: GoodsContract
     agents: int
@@ -101,7 +103,7 @@ class _UpperLimit:
 
     utility: Utility
 
-    def outcome(self, message: Matrix, view: Any) -> Outcome:
+    def outcome(self, message: Matrix, view: object) -> Outcome:
         granted: Outcome = super().outcome(message, view)  # type: ignore[misc]  # a mixin
         satiation = self.utility.demand(np.zeros(self.utility.goods))
         return replace(granted, allocation=np.minimum(granted.allocation, satiation))
@@ -113,7 +115,7 @@ class _LimitedTable(_UpperLimit, _PrivateTable):
 
 def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales) -> Seat:
     """Prepare one agent for the price search in a mechanism whose messages relay every agent's demand."""
-    rules, n = part.rules, len(routes.agents)
+    rules, n = goods_rules(part.rules), len(routes.agents)
     xi = 1.0 - 0.5 / n
     # The price scale delta holds one value per good here. The contracts declare it as a float, but an array
     # works too because of NumPy broadcasting.
@@ -128,7 +130,7 @@ def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales
     return Seat(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
 
 
-def _share(rules: Mapping[str, Any], agents: int) -> Vector:
+def _share(rules: GoodsRules, agents: int) -> Vector:
     if "features" in rules:
         return np.zeros(rules["features"])
     return np.asarray(rules["capacities"], dtype=np.float64) / agents

@@ -5,7 +5,7 @@ round.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -35,7 +35,7 @@ def sum_by_routes(routes: Routes, own: Matrix) -> Generator[Say, Heard, Matrix]:
     for agent in routes.agents:
         levels[routes.distance[agent]].append(agent)
 
-    def accepts(expected: list[AgentId], body: Any, src: AgentId) -> bool:
+    def accepts(expected: list[AgentId], body: object, src: AgentId) -> bool:
         needed = {agent for agent in expected if routes.hop[agent] == src}
         if body is None:
             return not needed
@@ -63,7 +63,7 @@ def sum_by_tree(tree: ConvergecastResult, own: Matrix) -> Generator[Say, Heard, 
     number of rounds is twice the tree's depth.
     """
 
-    def accepts(senders: tuple[AgentId, ...], body: Any, src: AgentId) -> bool:
+    def accepts(senders: tuple[AgentId, ...], body: object, src: AgentId) -> bool:
         return _has_shape(body, (own.size,)) or (body is None and src not in senders)
 
     # This agent sends to its parent in round ``up``, and to its children in round ``down``.
@@ -80,5 +80,5 @@ def sum_by_tree(tree: ConvergecastResult, own: Matrix) -> Generator[Say, Heard, 
     return total.reshape(own.shape)
 
 
-def _has_shape(body: Any, shape: tuple[int, ...]) -> bool:
+def _has_shape(body: object, shape: tuple[int, ...]) -> bool:
     return type(body) is np.ndarray and body.shape == shape and body.dtype == np.float64

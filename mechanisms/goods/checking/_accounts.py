@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.goods.checking.deviations import messages_of
+from vicinal.mechanisms.goods.schema import goods_results
 from vicinal.node.utilities import BoundedUtility
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.interface.contract import Contract
+    from vicinal.interface.contract import Contract, View
     from vicinal.mechanisms.goods._scales import Scales
     from vicinal.mechanisms.goods.checking.contracts_again import Profile
     from vicinal.node.protocol.numbers import Vector
@@ -34,14 +35,14 @@ def allows(utility: Utility, share: Vector) -> bool:
 
 
 def read(
-    evidence: RecordedRun, contracts: Mapping[str, Contract[Any]]
+    evidence: RecordedRun, contracts: Mapping[str, Contract[View]]
 ) -> tuple[Profile, dict[str, Vector], dict[str, float]]:
     """Return the final message, allocation and tax that each agent reported in a recorded run.
 
     Raises:
         UserError: if a field is missing or has the wrong shape.
     """
-    results = evidence.results
+    results = goods_results(evidence.results)
     try:
         messages = messages_of(results)
         for i, message in messages.items():
@@ -55,7 +56,7 @@ def read(
 
 
 def _check_shapes(
-    agent: str, result: Mapping[str, Any], shape: tuple[int, ...], due: tuple[int, ...]
+    agent: str, result: Mapping[str, object], shape: tuple[int, ...], due: tuple[int, ...]
 ) -> None:
     for key in ("allocation", "price"):
         numbers = np.array(result[key], dtype=np.float64)
@@ -67,7 +68,7 @@ def _check_shapes(
 
 def recompute(
     evidence: RecordedRun,
-    contracts: Mapping[str, Contract[Any]],
+    contracts: Mapping[str, Contract[View]],
     messages: Profile,
     scales: Scales,
     drift: float = 0.0,

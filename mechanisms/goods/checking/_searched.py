@@ -13,6 +13,7 @@ import numpy as np
 from vicinal.interface import checks
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import Check, inapplicable, measured
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods import agent as tables
 from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
@@ -21,6 +22,7 @@ from vicinal.mechanisms.goods.checking import _accounts, planner
 from vicinal.mechanisms.goods.checking.contracts_again import _mechanism_of
 from vicinal.mechanisms.goods.checking.deviations import best_deviation
 from vicinal.mechanisms.goods.judge import _no_contraction
+from vicinal.mechanisms.goods.schema import goods_results
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import BoundedUtility
 
@@ -28,8 +30,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from vicinal.interface.contract import Contract
-    from vicinal.interface.game import Game, Results
+    from vicinal.interface.game import Game
     from vicinal.mechanisms.goods._search.seats import Seat
+    from vicinal.mechanisms.goods.schema import StoredAllocationResult
     from vicinal.runner.judge.recorded_run import RecordedRun
 
 # An agent with a linear utility and no bound could demand an infinite amount. When deviations are tested, its
@@ -50,7 +53,9 @@ def rebuild_seats(game: Game) -> dict[str, Seat]:
     return {i: prepared[i]._seat(parts[i], utilities[i]) for i in parts}
 
 
-def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping[str, Contract[Any]]:
+def responding_contracts(
+    seats: Mapping[str, Seat], results: Mapping[str, StoredAllocationResult]
+) -> Mapping[str, Contract[Any]]:
     """Return copies of the agents' contracts in which every best response is finite. An agent with a linear
     utility gets an artificial floor and ceiling, far from the share that it received.
     """
@@ -75,7 +80,11 @@ def lines(evidence: RecordedRun) -> Iterator[Check]:
 
 class _SearchedRun:
     def __init__(self, evidence: RecordedRun) -> None:
-        self.rules, self.results, self.game = evidence.rules, evidence.results, evidence.loaded.game()
+        self.rules, self.results, self.game = (
+            goods_rules(evidence.rules),
+            goods_results(evidence.results),
+            evidence.loaded.game(),
+        )
         self.seats = rebuild_seats(self.game)
         self.first = self.seats[evidence.agents[0]]
         self.scales, self.limit = self.first.scales, self.rules["stopping"]["tolerance"]

@@ -20,6 +20,7 @@ from vicinal.interface.checks import (
     measured,
     unchecked,
 )
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import scale_of
 from vicinal.mechanisms.goods._scales import foresee, search_reason
 from vicinal.mechanisms.goods.checking import _accounts, _searched, accuracy, planner
@@ -58,7 +59,7 @@ def lines(evidence: RecordedRun) -> list[Check]:
 def _lines(evidence: RecordedRun) -> Iterator[Check]:
     """Run the checks of a recorded run one at a time and yield their results, the fastest check first."""
     try:
-        if search_reason(evidence.rules, evidence.loaded.utilities.values()):
+        if search_reason(goods_rules(evidence.rules), evidence.loaded.utilities.values()):
             yield from _searched.lines(evidence)
         else:
             yield from _Case(evidence).lines()
@@ -74,7 +75,7 @@ class _Case:
 
     def __post_init__(self) -> None:
         evidence = self.evidence
-        self.rules, self.agents, self.results = evidence.rules, evidence.agents, evidence.results
+        self.rules, self.agents, self.results = goods_rules(evidence.rules), evidence.agents, evidence.results
         self.private = "capacities" in self.rules
         try:
             self.rebuilt: RebuiltContracts = rebuild(evidence.loaded.game())

@@ -15,6 +15,7 @@ from typing import Protocol as Interface
 import numpy as np
 
 from vicinal.interface import plugins
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.play import ROUNDING
 from vicinal.mechanisms.goods import agent as protocol
 from vicinal.mechanisms.goods import private_goods, public_goods
@@ -69,7 +70,7 @@ class RebuiltContracts:
     size: Callable[[Profile], float]
     diameter: int = 0
 
-    def view(self, agent: str, profile: Mapping[str, Matrix]) -> Any:
+    def view(self, agent: str, profile: Mapping[str, Matrix]) -> object:
         """Decode the messages of an agent's neighbours, taken from ``profile``, which holds all agents'
         messages.
         """
@@ -93,7 +94,9 @@ def _mechanism_of(game: Game) -> _Rebuildable:
 
     It is not looked up by the name in the rules, because a subclass has a different name.
     """
-    return cast("_Rebuildable", plugins.family("summary" if "variant" in game.rules else "private-goods"))
+    return cast(
+        "_Rebuildable", plugins.family("summary" if "variant" in goods_rules(game.rules) else "private-goods")
+    )
 
 
 def rebuild(game: Game, run: str = "check") -> RebuiltContracts:

@@ -18,7 +18,7 @@ from vicinal.node.utilities import BoundedUtility, UtilityError
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from vicinal.interface.contract import Contract, Outcome
+    from vicinal.interface.contract import Contract, Outcome, View
     from vicinal.node.protocol.numbers import Matrix
 
 # The step sizes that the search for a profitable deviation tries, relative to the magnitude of the agent's
@@ -180,8 +180,8 @@ class Search:
 
 
 def best_deviation(
-    contract: Contract[Any],
-    view: Any,
+    contract: Contract[View],
+    view: View,
     message: Matrix,
     others: Sequence[Matrix],
     seed: Sequence[int],
@@ -211,7 +211,7 @@ def best_deviation(
     return BestDeviation(payoff, scale_of(contract, contract.outcome(reply, view), money), how, looking.tried)
 
 
-def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> float:
+def scale_of(contract: Contract[View], outcome: Outcome, money: float = 1.0) -> float:
     """Return the magnitude of the largest term in an agent's payoff, or the typical payment ``money`` if that
     is larger.
     """
@@ -220,7 +220,7 @@ def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> f
     return max(money, abs(value), abs(outcome.tax), paid)
 
 
-def messages_of(results: Mapping[str, Mapping[str, Any]]) -> dict[str, Matrix]:
+def messages_of(results: Mapping[str, Mapping[str, object]]) -> dict[str, Matrix]:
     """Extract each agent's last message from its result.
 
     Raises:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured, unchecked
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods.checking.contracts_again import rounding
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
         )
     if evidence.free:
         return inapplicable(CONTRACTION, "the bound is per round, and asynchronous mode has no rounds")
-    if evidence.rules["learning"] != "cournot":
+    if goods_rules(evidence.rules)["learning"] != "cournot":
         return inapplicable(
             CONTRACTION,
             "the bound is for best response to the last round; no rate is claimed for dynamics with memory",

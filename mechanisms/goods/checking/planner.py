@@ -18,6 +18,7 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.numbers import Vector
 
 # Clarabel's tolerances, about as tight as double precision allows.
@@ -69,7 +70,9 @@ def private_goods(
     """
     cp = cvxpy()
     agents = sorted(utilities)
-    unit, scaled = _normalise({"capacities": capacities, "at_most": at_most}, [utilities[i] for i in agents])
+    unit, scaled = _normalise(
+        {"capacities": capacities.tolist(), "at_most": at_most}, [utilities[i] for i in agents]
+    )
     x = cp.Variable((len(agents), capacities.size))
     value = _welfare(cp, scaled, x)
     # Scale down the constraint of a very large capacity, so that it does not dominate the solver's residuals.
@@ -98,7 +101,7 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
 
 
 def _normalise(
-    rules: Mapping[str, Any], utilities: list[Mapping[str, Any]]
+    rules: GoodsRules, utilities: list[Mapping[str, Any]]
 ) -> tuple[Vector, list[Mapping[str, Any]]]:
     """Rescale the problem so that amounts and payments are near 1. Return the new unit of each good and the
     rescaled utilities.

@@ -15,8 +15,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
+    from matplotlib.axes import Axes
+    from numpy.typing import NDArray
+
     from vicinal.mechanisms.goods.reproduction.cases import Dynamics, Graph, Mechanism
     from vicinal.mechanisms.goods.reproduction.curve import Curve
+    from vicinal.node.protocol.numbers import Vector
 
 _COLOUR: dict[Dynamics, str] = {"cournot": BLUE, "exponential": ORANGE, "k10": GREEN}
 _DASHES: dict[Graph, Any] = {"tree": "solid", "er": (0, (5, 1.6))}
@@ -174,14 +178,14 @@ def _nth(count: int) -> str:
     return "single" if count == 1 else f"{count}th" if count > 3 else ("second", "third")[count - 2]
 
 
-def _positive(curve: Curve, series: str) -> tuple[Any, Any]:
+def _positive(curve: Curve, series: str) -> tuple[NDArray[np.int64], Vector]:
     """Return the rounds and values where the series is positive, for a logarithmic axis."""
     values = getattr(curve, series)
     return curve.rounds[values > 0], values[values > 0]
 
 
 def _frame(
-    axes: Any,
+    axes: Axes,
     figure: Figure,
     curves: Sequence[Curve],
     end: int,
@@ -227,7 +231,7 @@ def _power(value: float) -> str:
     return f"$10^{{{round(np.log10(value))}}}$"
 
 
-def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
+def _name(axes: Axes, curve: Curve, series: str, *, below: bool) -> None:
     """Write a curve's name beside the lower part of the curve. The name goes on the left if ``below`` is
     set, and otherwise on the right.
     """
@@ -242,7 +246,7 @@ def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
     until = f"{curve.reached:,}" if curve.reached is not None else f"beyond {curve.played:,}"
     axes.annotate(
         f"{_GRAPH[curve.case.graph]}, {_DYNAMIC[curve.case.dynamics]}: {until}",
-        axes.transData.inverted().transform(end),
+        tuple(axes.transData.inverted().transform(end)),
         xytext=_aside(angle, 6.0, -3.2 if below else 3.2),
         textcoords="offset points",
         color=_COLOUR[curve.case.dynamics],

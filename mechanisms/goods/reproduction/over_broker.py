@@ -7,7 +7,7 @@ recorder collects the rows over the same broker, and the distances are computed 
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator
     from pathlib import Path
 
+    from vicinal.mechanisms.game.outcome import AllocationResult
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.topologies import LoadedScenario
 
@@ -33,7 +34,7 @@ PROTOCOL = "vicinal.mechanisms.goods.reproduction.over_broker:traced"
 _SAID = "said"
 
 
-def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
+def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, AllocationResult]:
     """Run the agent's usual protocol, and also record each message that it sends while playing the game.
 
     Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
@@ -53,7 +54,7 @@ def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
         try:
             say = protocol.send(heard)
         except StopIteration as stop:
-            return stop.value
+            return cast("AllocationResult", stop.value)
 
 
 def play_over_broker(
@@ -62,7 +63,7 @@ def play_over_broker(
     *,
     broker: str | None = None,
     hosts: int | None = None,
-    watch: Callable[[str, dict[str, Any]], None] = lambda agent, info: None,
+    watch: Callable[[str, dict[str, object]], None] = lambda agent, info: None,
     warn: Callable[[str], None] = lambda text: None,
 ) -> Curve:
     """Repeat an in-process (lockstep) run over an MQTT broker, for the same number of rounds.

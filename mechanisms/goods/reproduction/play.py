@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.registry import protocol_of
+from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods import private_goods, public_goods
 from vicinal.mechanisms.goods.judge import environment_of
 from vicinal.mechanisms.goods.proxies import equilibrium_message
@@ -187,7 +188,7 @@ class ReferenceEquilibrium:
         """Compute a scenario's equilibrium from its optimal allocation. Private goods use equations (4.44)
         and (4.48) of the thesis, and public goods use (4.55) and (4.59).
         """
-        rules = loaded.contract()
+        rules = goods_rules(loaded.contract())
         optimum = environment_of(rules, loaded.utilities).optimum()
         allocation = np.array([optimum.allocation[i] for i in loaded.agents])
         price = np.array([optimum.prices[i] for i in loaded.agents])

@@ -16,6 +16,8 @@ from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from multiprocessing.queues import Queue
+    from multiprocessing.synchronize import Event
     from pathlib import Path
 
     from rich.console import Console
@@ -76,7 +78,7 @@ def play_all(
             executor.shutdown(cancel_futures=True)
 
 
-def _begin(said: Any, stop: Any) -> None:
+def _begin(said: Queue[tuple[str, int, float]], stop: Event) -> None:
     global _said, _stop
     _said, _stop = said, stop
     workers.begin()
@@ -100,7 +102,7 @@ def _share(case: GoodsCase, first: float, off: float) -> float:
     return min(1.0, max(0.0, math.log(first / off) / way)) if way > 0 and off > 0 else 0.0
 
 
-def _pass_on(said: Any, progress: Callable[[str, int, float], None]) -> None:
+def _pass_on(said: Queue[tuple[str, int, float]], progress: Callable[[str, int, float], None]) -> None:
     while True:
         try:
             progress(*said.get_nowait())

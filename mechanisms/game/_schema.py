@@ -1,0 +1,45 @@
+"""The keys and types of the public rules that the goods mechanisms and the summary mechanism share."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+class GoodsStopping(TypedDict):
+    """When play stops. The allowed error of an allocation is ``tolerance * scale``."""
+
+    rule: str
+    tolerance: float
+    scale: NotRequired[float | None]
+    max_rounds: NotRequired[int]
+
+
+class GoodsRules(TypedDict, total=False):
+    """The public rules of a goods problem. Private goods have ``capacities``, and a public good has
+    ``features``. Only the summary mechanism has ``variant`` and ``cap``.
+    """
+
+    mechanism: str
+    capacities: list[float]
+    features: int
+    bounded: bool
+    at_most: bool
+    solver: str
+    variant: str
+    cap: float
+    detect_stall: bool
+    eta: float | None
+    learning: str | Mapping[str, object]
+    stopping: GoodsStopping
+    parameters: str
+    unguaranteed: bool
+    xi: float
+    delta: float
+
+
+def goods_rules(rules: Mapping[str, object]) -> GoodsRules:
+    """Return the public rules, typed as those of a goods problem."""
+    return cast("GoodsRules", rules)
