@@ -16,6 +16,7 @@ from vicinal.mechanisms.apex._certificates import certify
 from vicinal.mechanisms.apex._scaling import is_revised, rescale
 from vicinal.mechanisms.apex._voter_arrays import VoterArrays, sum_columns
 from vicinal.mechanisms.apex.bidding import RULES
+from vicinal.mechanisms.apex.schema import typed_input, typed_rules
 from vicinal.mechanisms.apex.units import UNIT, beginning, following, normalised
 from vicinal.mechanisms.apex.voting import _facts, _result_builder, terms_of, voting
 from vicinal.mechanisms.apex.waves import Schedule, WaveTotals
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports this voter's bidding rule."""
-    return part.rules["rule"] in RULES and bool(part.in_neighbours)
+    return typed_rules(part.rules)["rule"] in RULES and bool(part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> None:
@@ -66,9 +67,9 @@ class _Vote:
         self, parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
     ) -> None:
         self._index, self._trees = {i: k for k, i in enumerate(trees)}, list(trees.values())
-        self._rules = rules = next(iter(parts.values())).rules
+        self._rules = rules = typed_rules(next(iter(parts.values())).rules)
         self._terms, self._beta = terms, beta = terms_of(rules, len(parts))
-        rows = [normalised(parts[i].private["scores"]) for i in trees]
+        rows = [normalised(typed_input(parts[i].private)["scores"]) for i in trees]
         self._voters = VoterArrays(rows, rules["rule"], terms, beta)
         self._schedule = Schedule(terms.rounds, terms.lag, self._trees[0].depth, terms.patient)
         self._mark = beginning(json.dumps(rescale(rules), sort_keys=True))

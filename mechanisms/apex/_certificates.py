@@ -6,7 +6,7 @@ only element-wise operations and sums within one voter's data, and no matrix pro
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -15,6 +15,8 @@ from vicinal.mechanisms.apex.units import UNIT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+
+    from numpy.typing import NDArray
 
     from vicinal.mechanisms.apex.bidding import BiddingRules
     from vicinal.node.protocol.numbers import Matrix, Vector
@@ -80,7 +82,9 @@ class _Menus:
         self._others, self._true, self._beta = others, true[:, :, None], beta
         self._log_sums = np.log(np.exp(others).sum(axis=1))
 
-    def evaluate(self, voters: Any, bid: Vector) -> tuple[Vector, Vector, Vector]:
+    def evaluate(
+        self, voters: slice | NDArray[np.bool_ | np.intp], bid: Vector
+    ) -> tuple[Vector, Vector, Vector]:
         """Return the total utility, the total charge and the charge's derivative with respect to the bid.
 
         ``voters`` is a mask or an array of indices, and ``bid`` has one entry for each selected voter.

@@ -6,7 +6,7 @@ scenario's sections.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
@@ -22,7 +22,7 @@ NOTHING = "(nothing)"
 _ROUNDS = 2000
 
 
-def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
+def vote(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment = {"kind": "alternatives", "alternatives": list(found.names)}
@@ -32,7 +32,7 @@ def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     return _scenario(found.scores, environment, {"name": "apex-voting", "lag": 1})
 
 
-def assign(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
+def assign(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that gives each agent at most one item."""
     found = read_preferences(arguments.files[0], arguments, notes)
     items, scores = list(found.names), found.scores
@@ -53,7 +53,7 @@ def assign(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     return _scenario(scores, environment, {"name": "apex-allocation", "rule": "hold", "rounds": rounds})
 
 
-def match(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
+def match(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that matches two groups of agents. Each group has a file with one row per agent,
     which scores the agents of the other group.
     """
@@ -86,8 +86,8 @@ def match(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
 
 
 def _scenario(
-    scores: Mapping[str, list[float]], environment: dict[str, Any], mechanism: dict[str, Any]
-) -> dict[str, Any]:
+    scores: Mapping[str, list[float]], environment: Mapping[str, object], mechanism: dict[str, object]
+) -> dict[str, object]:
     if len(scores) < 2:
         raise invalid("FILE", "has the preferences of 1 agent", "at least 2")
     ids = agent_ids(sorted(scores))
@@ -133,7 +133,7 @@ def _capacities(given: Sequence[str], items: Sequence[str], agents: int, notes: 
 
 def _forbidden(
     arguments: Namespace, unranked: Mapping[str, list[str]], agents: Collection[str], targets: Collection[str]
-) -> dict[str, Any]:
+) -> dict[str, object]:
     pairs = {agent: list(names) for agent, names in unranked.items() if names and arguments.only_ranked}
     for agent, target in arguments.forbid:
         pairs.setdefault(_find(agent, agents, "--forbid"), []).append(_find(target, targets, "--forbid"))

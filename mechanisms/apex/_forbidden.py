@@ -6,20 +6,22 @@ side -> indices of its partners.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.interface.errors import invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex.assignment import assign
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_results
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     import networkx as nx
 
-    from vicinal.interface.game import FinishedRun, PrivateInput
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.apex.schema import ApexInput
     from vicinal.topologies.model import Scenario
 
 _KEY = "environment.forbidden"
@@ -31,7 +33,7 @@ def restrict_items(
     rows: dict[str, list[float]],
     items: Sequence[str],
     capacities: Sequence[int],
-) -> dict[str, Any]:
+) -> dict[str, dict[str, list[int]]]:
     """Apply the scenario's list of items that each agent must not get.
 
     Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
@@ -60,7 +62,7 @@ def restrict_items(
 
 def restrict_partners(
     spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
-) -> dict[str, Any]:
+) -> dict[str, dict[str, list[int]]]:
     """Apply the scenario's list of pairs of agents that must not be matched.
 
     Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
@@ -77,7 +79,7 @@ def restrict_partners(
     return {"forbidden": pairs} if pairs else {}
 
 
-def resolve(own: PrivateInput) -> dict[str, Any]:
+def resolve(own: ApexInput) -> dict[str, dict[str, list[str]]]:
     """Convert the forbidden pairs in an agent's input back to the format of the scenario setting
     ``environment.forbidden``.
     """
@@ -91,11 +93,12 @@ def measure(run: FinishedRun) -> dict[str, float]:
     """Measure how far the results violate the forbidden pairs: return the largest probability that an agent
     gets a forbidden item or partner. Return an empty dict if nothing is forbidden.
     """
-    own = next(iter(run.game.private.values()))
+    own = next(iter(typed_inputs(run.game.private).values()))
     pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]
     if "sides" in own:
         pairs += [(own["sides"][1][k], own["sides"][0].index(i)) for i, k in pairs]
-    chances = [x for i, k in pairs if i in run.results for x in run.results[i]["allocation"][k : k + 1]]
+    results = typed_results(run.results)
+    chances = [x for i, k in pairs if i in results for x in results[i]["allocation"][k : k + 1]]
     return {"forbidden_chance": max(chances, default=0.0)} if pairs else {}
 
 

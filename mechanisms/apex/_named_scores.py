@@ -20,7 +20,7 @@ def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[A
     return table.match_declared(section, "items")
 
 
-def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
     """Convert the items' capacities to the scenario setting ``environment.capacities``.
 
     The setting is a dict by item name. If the items have only the placeholder names ``good-0``, ``good-1``,

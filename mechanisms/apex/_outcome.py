@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import _ColumnLayout
 from vicinal.mechanisms.apex._scaling import is_revised
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,16 +19,17 @@ def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_Colum
     """Return the columns of the outcome table: what each agent got, the lottery that this was drawn from, the
     agent's utility and the tokens that it spent.
     """
-    first = next(iter(game.private.values()))
+    rules = typed_rules(game.rules)
+    first = next(iter(typed_inputs(game.private).values()))
     if "sides" in first:
         one, other = map(list, first["sides"])
         partners = {i: other if i in one else one for i in game.private}
         # Results identify a partner by its index in a list of candidates. In results from version 0.1, that
         # list holds only the agents in the same connected component of the network.
-        if not is_revised(game.rules):
+        if not is_revised(rules):
             partners |= {i: [j for j in partners[i] if j in part] for part in components for i in part}
         drawn = _ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
-    elif game.rules["mechanism"] == "apex-voting":
+    elif rules["mechanism"] == "apex-voting":
         drawn = _ColumnLayout("winner", "drawn", "winner", list(first["names"]))
     else:
         drawn = _ColumnLayout("item", "drawn", "choice", list(first.get("names", ())))

@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_results
+
 if TYPE_CHECKING:
     from vicinal.interface.game import Game, Results
 
@@ -15,10 +17,13 @@ def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]
     """Return a dict from each item to (expected number of recipients, capacity). Only the agents in
     ``results`` count as recipients.
     """
-    first = next(iter(game.private.values()))
+    first = next(iter(typed_inputs(game.private).values()))
     names = first["names"]
     places = first.get("capacities", [1] * len(names))
     return {
-        f"item {name}": (math.fsum(result["allocation"][k] for result in results.values()), places[k])
+        f"item {name}": (
+            math.fsum(result["allocation"][k] for result in typed_results(results).values()),
+            places[k],
+        )
         for k, name in enumerate(names)
     }

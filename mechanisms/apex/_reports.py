@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._comparison import relative, relative_difference
+from vicinal.mechanisms.apex.schema import typed_results
 from vicinal.mechanisms.apex.units import UNIT, chance
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import lockstep
@@ -12,13 +13,13 @@ from vicinal.node.protocol import lockstep
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.interface.game import Results
     from vicinal.mechanisms.apex.bidding import BiddingRules
     from vicinal.mechanisms.apex.judge import Replay
+    from vicinal.mechanisms.apex.schema import ApexResultData, ApexRules
     from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
+def invalid_bids(results: Mapping[str, ApexResultData], terms: BiddingRules) -> str | None:
     """Check that each agent reported one bid per round, and that each bid is an integer in the allowed
     range. Return an error message for the first agent that fails, or None.
     """
@@ -32,7 +33,7 @@ def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
 
 
 def differences(
-    replay: Replay, results: Results, rules: Mapping[str, Any], thorough: bool
+    replay: Replay, results: Mapping[str, ApexResultData], rules: ApexRules, thorough: bool
 ) -> Iterator[tuple[float, str]]:
     """Compare each agent's result with the values recomputed from all bids. Yield the relative error and a
     description of every field that differs.
@@ -64,17 +65,18 @@ def differences(
             certificate = replay.certificate(agent)
             close["regret"], close["bound"] = (certificate.regret, 1.0), (certificate.bound, 1.0)
             close["best"] = terms.unit * certificate.bid, rules["budget"]
+        reported: Mapping[str, Any] = result  # looked up by the names above
         for field, expected in exact.items():
-            if result[field] != expected:
-                yield 1.0, _describe(agent, field, result[field], expected)
+            if reported[field] != expected:
+                yield 1.0, _describe(agent, field, reported[field], expected)
         for field, (value, scale) in close.items():
             # Compare two floats directly, which is much faster than comparing them as arrays.
-            if type(result[field]) is float and type(value) is float:
-                error = relative(result[field] - value, value, scale)
+            if type(reported[field]) is float and type(value) is float:
+                error = relative(reported[field] - value, value, scale)
             else:
-                error = relative_difference(result[field], value, scale)
+                error = relative_difference(reported[field], value, scale)
             if error:
-                yield error, _describe(agent, field, result[field], value)
+                yield error, _describe(agent, field, reported[field], value)
 
 
 def wrong_diameter(evidence: RecordedRun) -> str | None:
@@ -87,14 +89,15 @@ def wrong_diameter(evidence: RecordedRun) -> str | None:
         for i, account in accounts.items()
     }
     trees = lockstep.run({i: tree_sum(i, ()) for i in near}, near).results
-    for agent, result in evidence.results.items():
+    for agent, result in typed_results(evidence.results).items():
         if result["diameter"] != trees[agent].diameter:
             return _describe(agent, "diameter", result["diameter"], trees[agent].diameter)
     return None
 
 
-def _describe(agent: str, field: str, reported: Any, expected: Any) -> str:
+def _describe(agent: str, field: str, reported: object, expected: object) -> str:
     if isinstance(expected, list) and isinstance(reported, list | tuple) and len(reported) == len(expected):
-        k = max(range(len(expected)), key=lambda k: abs(reported[k] - expected[k]))
+        errors = [abs(x - y) for x, y in zip(reported, expected, strict=True)]
+        k = max(range(len(errors)), key=errors.__getitem__)
         field, reported, expected = f"{field}[{k}]", reported[k], expected[k]
     return f"agent {agent}, {field}: reported {reported}, recomputed {expected}"

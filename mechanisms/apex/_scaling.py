@@ -6,20 +6,22 @@ to report. Rules without a revision are those of version 0.1, which computes in 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.apex.schema import typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from vicinal.mechanisms.apex.schema import ApexRules
 
 
-def is_revised(rules: Mapping[str, Any]) -> bool:
+def is_revised(rules: ApexRules) -> bool:
     """Return whether a run uses the current APEX rules (revision 2 or later). The rules of version 0.1
     have no revision number, and count as revision 1.
     """
-    return bool(rules.get("revision", 1) >= 2)
+    return rules.get("revision", 1) >= 2
 
 
-def token_unit(rules: Mapping[str, Any]) -> float:
+def token_unit(rules: ApexRules) -> float:
     """Return how many tokens make up one unit in the agents' internal arithmetic.
 
     Bids and charges are computed in this unit. It is the budget per round, or 1 under the rules of version
@@ -28,12 +30,13 @@ def token_unit(rules: Mapping[str, Any]) -> float:
     return float(rules["budget"]) if is_revised(rules) else 1.0
 
 
-def rescale(rules: Mapping[str, Any]) -> Mapping[str, Any]:
+def rescale(rules: ApexRules) -> ApexRules:
     """Return the rules that affect bidding, with all amounts of tokens divided by ``token_unit``."""
     scaled = {key: value for key, value in rules.items() if key != "max_gain"}
     if is_revised(rules):
-        for key in scaled.keys() & {"budget", "cap", "start", "beta"}:
-            # Round the rescaled amount, so that it is identical for every budget size. These amounts are
-            # hashed to seed the final random draw, so even a floating-point error could change the outcome.
-            scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
-    return scaled
+        # Round the rescaled amounts, so that they are identical for every budget size. These amounts are
+        # hashed to seed the final random draw, so even a floating-point error could change the outcome.
+        for key in ("budget", "cap", "start", "beta"):
+            if key in rules:
+                scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
+    return typed_rules(scaled)

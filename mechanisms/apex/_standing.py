@@ -4,7 +4,7 @@ one decision after another.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface._standing import StandingAdapter, check_keys
 from vicinal.interface._standing_custom import CustomAdapter
@@ -37,7 +37,7 @@ class ScoresAdapter(StandingAdapter):
         public = self._placeholders[member]
         return list(public["sides"][member in public["sides"][0]] if "sides" in public else public["names"])
 
-    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         public = self._placeholders[member]
         check_keys(values, ["scores"], ["alone"] if "sides" in public else [])
         names, scores = self._name_scores(member), values["scores"]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from itertools import repeat
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -108,6 +108,6 @@ def sum_columns(values: Matrix) -> Vector:
     )
 
 
-def _apply(function: Callable[..., float], values: Any, *constants: float) -> Any:
+def _apply(function: Callable[..., float], values: Vector, *constants: float) -> Vector:
     results = map(function, values.ravel().data, *map(repeat, constants))
     return np.fromiter(results, float, values.size).reshape(values.shape)

@@ -5,17 +5,22 @@ certificate: a bound on what it could have gained by deviating.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from vicinal.node.consensus.spanning_tree import ConvergecastResult, tree_sum
 from vicinal.node.protocol.errors import TooFew
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping, Sequence
+    from collections.abc import Generator, Sequence
 
-    from vicinal.mechanisms.apex.waves import Alarm, WaveTotals
+    from vicinal.mechanisms.apex.schema import ApexRules
+    from vicinal.mechanisms.apex.waves import Alarm, Snapshot, WaveTotals
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
+
+Known = TypeVar("Known")  # the data that agents exchange before the first bid
+# The packed spanning tree, the exchanged data and the state of the bidding.
+ApexSnapshot = tuple[tuple[Any, ...], Known, "Snapshot | None"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,24 +64,28 @@ class ApexResult:
     tax: float = 0.0
 
 
-class Decision(Protocol):
+class Decision(Protocol[Known]):
     """The steps of the APEX protocol that differ between mechanisms. An agent creates a new instance each
     time it starts or restarts.
     """
 
     part: AgentConfig
 
-    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Known]:
         """Exchange the data needed before the first bid, and return it as plain values."""
 
-    def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
+    def begin(
+        self, tree: ConvergecastResult, known: Known, resume: Snapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds, and return the aggregate of all agents' bids for each round."""
 
-    def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
+    def end(self, tree: ConvergecastResult, known: Known, summed: WaveTotals) -> ApexResult:
         """Compute the agent's result from ``summed``, the aggregated bids of every round."""
 
 
-def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, ApexResult]:
+def deciding(
+    decision: Decision[Known], resume: ApexSnapshot[Known] | None = None
+) -> Generator[Say, Heard, ApexResult]:
     """Run one agent's APEX protocol: build a spanning tree, then let ``decision`` set up, bid and compute the
     result.
 
@@ -115,6 +124,6 @@ def drawn(lottery: Sequence[float], number: float) -> int:
     return max(range(len(lottery)), key=lottery.__getitem__)
 
 
-def rounds_of(rules: Mapping[str, Any]) -> int:
+def rounds_of(rules: ApexRules) -> int:
     """Return the number of bidding rounds, limited by ``stopping.max_rounds``."""
     return int(min(rules["rounds"], rules["stopping"].get("max_rounds", rules["rounds"])))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.apex.schema import typed_results
 from vicinal.mechanisms.apex.strategies import STRATEGIES, ApexStrategy
 from vicinal.node.protocol.imports import resolve
 
@@ -27,7 +28,7 @@ class ApexDeviations(DeviationModel):
         self.protocol, self._again = life, again  # type: ignore[misc]  # set per instance
 
     @property
-    def strategies(self) -> Mapping[str, type[Any]]:
+    def strategies(self) -> Mapping[str, type[ApexStrategy]]:
         """The APEX strategies, by name."""
         return STRATEGIES
 
@@ -37,7 +38,8 @@ class ApexDeviations(DeviationModel):
         The agent reports the strategy's preferences and makes the best affordable bids, while the others
         repeat their bids.
         """
-        own, bids = {i: game.private[i] for i in results}, {i: r["bids"] for i, r in results.items()}
+        own = {i: game.private[i] for i in results}
+        bids = {i: r["bids"] for i, r in typed_results(results).items()}
         again = resolve(self._again)(game.rules, own, bids)
 
         def held(agent: str) -> Payoff:

@@ -12,6 +12,7 @@ from vicinal.interface.errors import Invalid, Problem, invalid, listed, shown
 from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex import _forbidden, ballots, sections
+from vicinal.mechanisms.apex.schema import typed_input, typed_inputs, typed_rules
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.topologies.values import Uniform
 
@@ -52,28 +53,28 @@ class Alternatives(Environment):
             rows = rows_of(environment.scores, agents, len(names), spec.seed)
         return {i: {"family": "scores", "scores": row, "names": list(names)} for i, row in rows.items()}
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
-        names = next(iter(own.values()))["names"]
-        scores = {i: o["scores"] for i, o in own.items()}
+        names = next(iter(typed_inputs(own).values()))["names"]
+        scores = {i: o["scores"] for i, o in typed_inputs(own).items()}
         return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
 
     def optimum(self, game: Game) -> Amounts:
         """Return for every agent the lottery that always picks the alternative with the largest sum of
         utilities. Ties go to the alternative listed first.
         """
-        best = np.sum([normalised(own["scores"]) for own in game.private.values()], axis=0).argmax()
-        chosen = np.eye(len(next(iter(game.private.values()))["scores"]))[best].tolist()
+        rows = [normalised(own["scores"]) for own in typed_inputs(game.private).values()]
+        chosen = np.eye(len(rows[0]))[np.sum(rows, axis=0).argmax()].tolist()
         return dict.fromkeys(game.private, chosen)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return the agent's expected utility of a lottery. Its favourite alternative has utility 1."""
-        return float(np.dot(normalised(own["scores"]), amounts)) / UNIT
+        return float(np.dot(normalised(typed_input(own)["scores"]), amounts)) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
         return "[environment.scores]  private; each agent's score for each alternative", {
-            "scores": own["scores"]
+            "scores": typed_input(own)["scores"]
         }
 
     def legend(self, game: Game) -> Legend:
@@ -138,7 +139,11 @@ def _capacities(
 
 
 def rows_of(
-    scores: Any, agents: Sequence[str], width: int, seed: int, common: float = 0.0
+    scores: Uniform | Mapping[str, Sequence[float]],
+    agents: Sequence[str],
+    width: int,
+    seed: int,
+    common: float = 0.0,
 ) -> dict[str, list[float]]:
     """Return ``width`` scores for each agent, either given or sampled.
 
@@ -211,15 +216,19 @@ class Items(Environment):
         banned = _forbidden.restrict_items(spec, graph, rows, items, capacities)
         return {i: {"family": "scores", "scores": row, **public, **banned} for i, row in rows.items()}
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
-        first = next(iter(own.values()))
-        named = {"capacities": first["capacities"]} if "capacities" in first else {}
+        first = next(iter(typed_inputs(own).values()))
+        named: dict[str, object] = {"capacities": first["capacities"]} if "capacities" in first else {}
         named |= _forbidden.resolve(first)
         if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
             named["items"] = first["names"]
         return {
-            "environment": {"kind": self.kind, **named, "scores": {i: o["scores"] for i, o in own.items()}}
+            "environment": {
+                "kind": self.kind,
+                **named,
+                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
+            }
         }
 
     def optimum(self, game: Game) -> Amounts:
@@ -228,12 +237,14 @@ class Items(Environment):
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return the agent's expected utility of a lottery. Its favourite item has utility 1."""
-        row = normalised(own["scores"])
+        row = normalised(typed_input(own)["scores"])
         return float(np.dot(row, amounts[: len(row)])) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
-        return "[environment.scores]  sent to all agents before the first bid", {"scores": own["scores"]}
+        return "[environment.scores]  sent to all agents before the first bid", {
+            "scores": typed_input(own)["scores"]
+        }
 
     def legend(self, game: Game) -> Legend:
         """Return a legend with the names of the items."""
@@ -279,15 +290,15 @@ class Partners(Environment):
             for i in agents
         }
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
         return {
             "environment": {
                 "kind": self.kind,
-                "side": next(iter(own.values()))["sides"][0],
-                "scores": {i: o["scores"] for i, o in own.items()},
-                "alone": {i: o["alone"] for i, o in own.items() if "alone" in o},
-                **_forbidden.resolve(next(iter(own.values()))),
+                "side": next(iter(typed_inputs(own).values()))["sides"][0],
+                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
+                "alone": {i: o["alone"] for i, o in typed_inputs(own).items() if "alone" in o},
+                **_forbidden.resolve(next(iter(typed_inputs(own).values()))),
             }
         }
 
@@ -300,11 +311,12 @@ class Partners(Environment):
 
         Entries after the last partner are probabilities of staying unmatched.
         """
-        *row, alone = normalised([*own["scores"], own.get("alone", min(own["scores"]))])
+        private = typed_input(own)
+        *row, alone = normalised([*private["scores"], private.get("alone", min(private["scores"]))])
         known = float(np.dot(row, amounts[: len(row)]))
         return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
         shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
         return (
@@ -316,16 +328,17 @@ class Partners(Environment):
 def _named(each: str, game: Game) -> Legend:
     from vicinal.interface.legend import Legend
 
-    return Legend(names={each: next(iter(game.private.values()))["names"]})
+    return Legend(names={each: next(iter(typed_inputs(game.private).values()))["names"]})
 
 
 def _assigned(game: Game) -> Amounts:
     from vicinal.mechanisms.apex.assignment import assign
     from vicinal.mechanisms.apex.places import _market_for, wish_of
 
+    private = typed_inputs(game.private)
     agents = sorted(game.private)
     market = _market_for(
-        game.rules, game.private[agents[0]], tuple(wish_of(i, game.private[i]) for i in agents)
+        typed_rules(game.rules), private[agents[0]], tuple(wish_of(i, private[i]) for i in agents)
     )
     column, ones = assign(market.own + market.theirs, market.allowed).column, np.eye(market.size)
     row = np.argsort(column)

@@ -12,7 +12,6 @@ from vicinal.interface.checks import (
     DEVIATION,
     FEASIBILITY,
     Check,
-    inapplicable,
     measured,
     shown,
     unchecked,
@@ -21,20 +20,22 @@ from vicinal.interface.errors import listed
 from vicinal.mechanisms.apex import _forbidden, places, voting
 from vicinal.mechanisms.apex._reports import differences, invalid_bids
 from vicinal.mechanisms.apex._scaling import is_revised
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_results, typed_rules
 from vicinal.mechanisms.apex.waves import ALTERED, FALSE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from vicinal.interface.game import FinishedRun, Results
+    from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.apex.ballot import Certificate
     from vicinal.mechanisms.apex.bidding import BiddingRules
+    from vicinal.mechanisms.apex.schema import ApexInput, ApexResultData, ApexRules
     from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Vector
     from vicinal.runner.judge.result import Result
 
     # A function (rules, private inputs, agent -> bids) that replays a run.
-    Play = Callable[[Mapping[str, Any], Mapping[str, Any], Mapping[str, Sequence[int]]], "Replay"]
+    Play = Callable[[ApexRules, Mapping[str, ApexInput], Mapping[str, Sequence[int]]], "Replay"]
 
 AGREEMENT, BUDGET, REPORTS = "agreement", "budget", "reports"
 # The tolerance for comparing the agents' results with the replay. It allows for the rounding of exponentials
@@ -95,7 +96,7 @@ class Replay(Protocol):
         """Return the largest possible sum of utilities."""
 
 
-def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
+def judge(run: FinishedRun, again: Play) -> dict[str, object]:
     """Compare the agents' results with values recomputed from their bids, and return the run's statistics.
 
     Args:
@@ -123,7 +124,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
         gain, excess: the largest gain per round among ``tried`` misreports, and the largest excess of a gain
             over its agent's certificate. Both are None if no search was made.
     """
-    results, rules = run.results, run.game.rules
+    results, rules = typed_results(run.results), typed_rules(run.game.rules)
     terms = _terms(run, run.finished_components[0].size)
     budget = rules["budget"] * terms.rounds
     utilities = {i: float(r["utility"]) for i, r in results.items()}
@@ -158,8 +159,8 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
             return found | {"differing": list(part.agents), "mistaken": 1.0, "mistake": mistake}
     played = [
         again(
-            run.game.rules,
-            {i: run.game.private[i] for i in part.agents},
+            rules,
+            {i: typed_inputs(run.game.private)[i] for i in part.agents},
             {i: results[i]["bids"] for i in part.agents},
         )
         for part in run.finished_components
@@ -180,19 +181,19 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
     return found
 
 
-def _differing(again: Replay, results: Results) -> list[str]:
+def _differing(again: Replay, results: Mapping[str, ApexResultData]) -> list[str]:
     mark = again.mark()
     return [i for i in again.agents if results[i]["mark"] != mark]
 
 
 def _terms(run: FinishedRun, agents: int) -> BiddingRules:
-    rules = run.game.rules
+    rules = typed_rules(run.game.rules)
     if rules["life"].endswith(":voting"):
         return voting.terms_of(rules, agents)[0]
-    return places.terms_of(rules, two_sided="sides" in next(iter(run.game.private.values())))
+    return places.terms_of(rules, two_sided="sides" in next(iter(typed_inputs(run.game.private).values())))
 
 
-def _gain_limit(rules: Mapping[str, Any], terms: BiddingRules) -> float | None:
+def _gain_limit(rules: ApexRules, terms: BiddingRules) -> float | None:
     """Return the largest gain per round from deviating that the ``certificate`` check accepts, or None if the
     rules set no meaningful limit.
     """
@@ -206,13 +207,13 @@ def _drawn_names(run: FinishedRun) -> dict[str, str | None]:
     found = {}
     for part in run.finished_components:
         for agent in part.reported:
-            own = run.game.private[agent]
+            own = typed_inputs(run.game.private)[agent]
             names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
-            if "sides" in own and not is_revised(run.game.rules):
+            if "sides" in own and not is_revised(typed_rules(run.game.rules)):
                 # Results identify a partner by its index in a list of candidates. In results from version
                 # 0.1, that list holds only the agents in the same connected component of the network.
                 names = [i for i in names if i in part.agents]
-            found[agent] = dict(enumerate(names)).get(run.results[agent]["drawn"])
+            found[agent] = dict(enumerate(names)).get(typed_results(run.results)[agent]["drawn"])
     return found
 
 
@@ -246,7 +247,7 @@ def _certificate_law(found: Result, group: str) -> Check:
     return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
 
 
-def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
+def _misreported(played: Sequence[Replay]) -> dict[str, object]:
     """Search for profitable misreports of utilities. The search is limited to about ``TRIES`` attempts, so in
     a large group it examines only an evenly spaced subset of the agents.
     """
@@ -325,7 +326,7 @@ def laws(found: Result) -> Iterator[Check]:
     yield measured(REPORTS, found.mistaken, ROUNDING, text, found.numbers.get("mistake"), group=group)
 
 
-def told(alarm: Sequence[Any]) -> str:
+def told(alarm: Sequence[int | str]) -> str:
     """Return a sentence that says which two agents disagree about the sum of bids, and in which round."""
     round_, kind, one, other = alarm
     if kind == FALSE:
@@ -336,11 +337,3 @@ def told(alarm: Sequence[Any]) -> str:
     if kind == ALTERED:
         return f"agents {one} and {other} disagree on what one sent the other in round {round_}"
     return f"agents {one} and {other} hold different sums since round {round_}"
-
-
-def checked(laws: Iterator[Check]) -> Iterator[Check]:
-    """Yield the given checks. Then yield a "not applicable" entry for each standard check that APEX skips."""
-    from vicinal.mechanisms.apex.mechanism import ApexMechanism
-
-    yield from laws
-    yield from (inapplicable(name, why) for name, why in ApexMechanism.not_applicable.items())

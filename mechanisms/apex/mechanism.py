@@ -6,7 +6,7 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES
+from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -16,6 +16,7 @@ from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.apex import sections
 from vicinal.mechanisms.apex.bidding import bidder
 from vicinal.mechanisms.apex.deviations import ApexDeviations
+from vicinal.mechanisms.apex.schema import typed_inputs
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.node.protocol.imports import resolve
 
@@ -129,7 +130,7 @@ class ApexMechanism(Mechanism):
         """Report agents that have no influence because all their scores are equal."""
         inert = [
             i
-            for i, own in game.private.items()
+            for i, own in typed_inputs(game.private).items()
             if not any(normalised([*own["scores"], own.get("alone", min(own["scores"]))]))
         ]
         if not inert:
@@ -272,3 +273,9 @@ class Matching(ItemAllocation):
         from vicinal.mechanisms.apex.simulated import PARTNERS
 
         return {"rounds": PARTNERS}
+
+
+def add_inapplicable_checks(laws: Iterator[Check]) -> Iterator[Check]:
+    """Yield the given checks. Then yield a "not applicable" entry for each standard check that APEX skips."""
+    yield from laws
+    yield from (inapplicable(name, why) for name, why in ApexMechanism.not_applicable.items())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.apex.ballot import Certificate
+    from vicinal.mechanisms.apex.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -42,8 +43,8 @@ class AssignmentReplay:
 
     def __init__(
         self,
-        rules: Mapping[str, Any],
-        own: Mapping[str, Mapping[str, Any]],
+        rules: ApexRules,
+        own: Mapping[str, ApexInput],
         bids: Mapping[str, Sequence[int]],
     ) -> None:
         self.agents = sorted(own)
@@ -59,7 +60,7 @@ class AssignmentReplay:
         self._said = self._bids.T.tolist()
         self._play(rules)
 
-    def _play(self, rules: Mapping[str, Any]) -> None:
+    def _play(self, rules: ApexRules) -> None:
         market = self.market
         keeping, count = set(self._kept), len(self.agents)
         self._utilities = np.empty((self.terms.rounds, count))
@@ -215,7 +216,7 @@ class AssignmentReplay:
 class RegularisedReplay(AssignmentReplay):
     """A replay of a run with a regulariser, in which every round gives a lottery."""
 
-    def _play(self, rules: Mapping[str, Any]) -> None:
+    def _play(self, rules: ApexRules) -> None:
         regulariser = regulariser_of(rules)
         assert regulariser is not None
         self._kind, self.beta = regulariser
@@ -293,7 +294,7 @@ class RegularisedReplay(AssignmentReplay):
 
 
 def placed(
-    rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]], bids: Mapping[str, Sequence[int]]
+    rules: ApexRules, own: Mapping[str, ApexInput], bids: Mapping[str, Sequence[int]]
 ) -> AssignmentReplay:
     """Replay a finished allocation or matching from its bids. Use the regulariser if the rules specify
     one.

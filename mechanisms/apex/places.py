@@ -7,26 +7,31 @@ from __future__ import annotations
 import json
 import math
 import random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
 from vicinal.mechanisms.apex.agent import ApexResult, deciding, rounds_of
 from vicinal.mechanisms.apex.bidding import BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.market import market_of
 from vicinal.mechanisms.apex.regularised import SAMPLE
+from vicinal.mechanisms.apex.schema import typed_input, typed_rules
 from vicinal.mechanisms.apex.seats import AssignmentBidder, PreferenceReporter, RegularisedBidder
 from vicinal.mechanisms.apex.units import UNIT, chance, normalised
 from vicinal.mechanisms.apex.waves import Schedule, waves
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
+    from collections.abc import Generator
 
+    from vicinal.mechanisms.apex.agent import ApexSnapshot
     from vicinal.mechanisms.apex.market import AssignmentMarket, Wish
+    from vicinal.mechanisms.apex.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex.strategies import ApexStrategy
-    from vicinal.mechanisms.apex.waves import WaveTotals
+    from vicinal.mechanisms.apex.waves import Alarm, Snapshot, WaveTotals
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
+
+    Exchanged = tuple[tuple[Wish, ...], bytes, Alarm | None]  # all preferences, their hash, and any alarm
 
 # Agents adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
 # value divided by (1 + t/HALF)^POWER.
@@ -36,7 +41,7 @@ HALF, POWER = 30.0, 0.7
 KEPT = 2_000_000
 
 
-def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
+def terms_of(rules: ApexRules, *, two_sided: bool) -> BiddingRules:
     """Derive the bidding parameters from the public rules.
 
     A matching starts with low bids. At high, equal bids no agent is pivotal, so charges would be 0 and bids
@@ -51,20 +56,18 @@ def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
     )
 
 
-def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
+def sides_of(own: ApexInput) -> tuple[tuple[str, ...], ...] | None:
     """Return the ids on the two sides of a matching, which are public; None for item allocation."""
     return tuple(map(tuple, own["sides"])) if "sides" in own else None
 
 
-def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
+def public(rules: ApexRules, own: ApexInput) -> str:
     """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement."""
     shared = [rescale(rules), own.get("sides", own.get("capacities")), *own.get("forbidden", {}).items()]
     return json.dumps(shared, sort_keys=True)
 
 
-def _market_for(
-    rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]
-) -> AssignmentMarket:
+def _market_for(rules: ApexRules, own: ApexInput, wishes: tuple[Wish, ...]) -> AssignmentMarket:
     """Build the assignment problem from all agents' preferences (``wishes``).
 
     ``own`` may be any agent's input, because only its public entries are read.
@@ -74,7 +77,7 @@ def _market_for(
     return market_of(wishes, sides_of(own), capacities, is_revised(rules), forbidden)
 
 
-def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:
+def wish_of(agent: str, own: ApexInput) -> Wish:
     """Return the normalised preferences that an agent broadcasts."""
     sides, scores = sides_of(own), list(own["scores"])
     if sides is None:
@@ -83,12 +86,12 @@ def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:
     return agent, int(agent in sides[1]), normalised([*scores, own.get("alone", min(scores))])
 
 
-def regulariser_of(rules: Mapping[str, Any]) -> tuple[str, float] | None:
+def regulariser_of(rules: ApexRules) -> tuple[str, float] | None:
     """Return the regulariser's kind and weight, or None if there is no regulariser."""
     return (rules["regulariser"], rescale(rules)["beta"]) if "regulariser" in rules else None
 
 
-def certified(rules: Mapping[str, Any], size: int) -> list[int]:
+def certified(rules: ApexRules, size: int) -> list[int]:
     """Return the rounds used to bound an agent's gain from deviating. Short runs use all rounds, and long
     runs use a sample that is the same at every agent.
 
@@ -106,28 +109,31 @@ class AssignmentDecision:
 
     def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
-        agent, side, true = wish_of(part.agent, part.private)
+        self._rules, self._private = typed_rules(part.rules), typed_input(part.private)
+        agent, side, true = wish_of(part.agent, self._private)
         self._true = true
         self._wish = (agent, side, true if strategy is None else strategy.report(true))
         self._bend = () if strategy is None else (strategy.price,)
-        self._sides = sides_of(part.private)
+        self._sides = sides_of(self._private)
 
-    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Exchanged]:
         """Exchange the preferences of all agents. Return the preferences, their hash, and an alarm if
         tampering was detected.
         """
         width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
         schedule, player = Schedule(1, 1, tree.depth, last=False), PreferenceReporter(self._wish, width)
-        said = public(self.part.contract, self.part.utility)
+        said = public(self._rules, self._private)
         summed = yield from waves(self.part.agent, tree, schedule, said, player, {}, kind="apex-wishes")
         return summed.totals[0], summed.mark, summed.alarm
 
-    def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
+    def begin(
+        self, tree: ConvergecastResult, known: Exchanged, resume: Snapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
-        rules, (wishes, mark, alarm) = self.part.contract, known
+        rules, (wishes, mark, alarm) = self._rules, known
         sides = self._sides
         terms = self._terms = terms_of(rules, two_sided=sides is not None)
-        self._market = _market_for(rules, self.part.utility, wishes)
+        self._market = _market_for(rules, self._private, wishes)
         true = self._market.utilities(self.part.agent)
         if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
             true = self._market.by_place(self.part.agent, self._true)
@@ -143,7 +149,7 @@ class AssignmentDecision:
         schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.patient)
         return waves(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
 
-    def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
+    def end(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
         """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
@@ -155,7 +161,7 @@ class AssignmentDecision:
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(
             allocation=tuple(seat.lottery()),
-            drawn=seat.drawn(chance(summed.mark, self.part.contract["draw"])),
+            drawn=seat.drawn(chance(summed.mark, self._rules["draw"])),
             utility=math.fsum(purse.utilities) / terms.rounds,
             spent=terms.unit * purse.spent,
             budget=terms.unit * terms.budget * terms.rounds,
@@ -175,7 +181,7 @@ class AssignmentDecision:
 
 
 def placing(
-    part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
+    part: AgentConfig, resume: ApexSnapshot[Exchanged] | None = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
     """Return one agent's protocol for all bidding rounds of an item allocation or matching.
 

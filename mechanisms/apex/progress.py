@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -13,6 +13,7 @@ from vicinal.mechanisms.apex.market import WEIGHT, settle
 from vicinal.mechanisms.apex.place_menu import AssignmentMenu
 from vicinal.mechanisms.apex.places import _market_for, regulariser_of, wish_of
 from vicinal.mechanisms.apex.regularised import RegularisedMenu
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_rules
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.mechanisms.apex.voting import terms_of
 
@@ -44,12 +45,12 @@ def of_votes(
     _, bids, _ = record.series("bid")
     if not rounds.size:
         return None
-    terms, beta = terms_of(game.rules, part.size if part is not None else len(game.private))
-    found: NDArray[Any] = np.full((rounds.size, len(agents)), np.nan)
+    terms, beta = terms_of(typed_rules(game.rules), part.size if part is not None else len(game.private))
+    found: NDArray[np.float64] = np.full((rounds.size, len(agents)), np.nan)
     weights = _weights(record, rounds)
     for k, agent in enumerate(agents):
         known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
-        true = np.array(normalised(game.private[agent]["scores"])) / UNIT
+        true = np.array(normalised(typed_inputs(game.private)[agent]["scores"])) / UNIT
         if not known.any() or not true.any():
             continue
         lottery, bid = chances[known, k], bids[known, k] / terms.unit
@@ -71,23 +72,24 @@ def of_places(
 
     The prices come from a replay, so the result is None unless all agents' bids were recorded.
     """
+    rules = typed_rules(game.rules)
     rounds, bids, agents = record.series("bid")
     utilities, charges = record.series("utility")[1], record.series("charge")[1]
-    own = {i: game.private[i] for i in (part.agents if part is not None else game.private)}
+    own = {i: typed_inputs(game.private)[i] for i in (part.agents if part is not None else game.private)}
     known = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
     if tuple(agents) != tuple(sorted(own)) or not known.any():
         return None
-    market = _market_for(game.rules, own[agents[0]], tuple(wish_of(i, own[i]) for i in agents))
-    unit = token_unit(game.rules)
-    bids, charges, income = bids / unit, charges / unit, game.rules["budget"] / unit
+    market = _market_for(rules, own[agents[0]], tuple(wish_of(i, own[i]) for i in agents))
+    unit = token_unit(rules)
+    bids, charges, income = bids / unit, charges / unit, rules["budget"] / unit
     at = np.flatnonzero(known)
     # Sample the rounds at random instead of evenly, because assignments may be periodic.
-    smooth = regulariser_of(game.rules)
+    smooth = regulariser_of(rules)
     most = MOST if smooth is None else MOST_SMOOTH
     at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))
     units = np.round(bids[at] * UNIT).astype(np.int64).tolist()
     settled = [settle(market, tuple(said)) for said in units] if smooth is None else []
-    found: NDArray[Any] = np.full((at.size, len(agents)), np.nan)
+    found: NDArray[np.float64] = np.full((at.size, len(agents)), np.nan)
     weights = _weights(record, rounds)[at]
     for k, agent in enumerate(agents):
         true = market.utilities(agent) / UNIT
@@ -106,7 +108,7 @@ def of_places(
     return rounds[at], found, agents
 
 
-def _weights(record: Record, rounds: NDArray[np.int64]) -> NDArray[Any]:
+def _weights(record: Record, rounds: NDArray[np.int64]) -> NDArray[np.float64]:
     """Estimate how many bidding rounds each recorded round represents. This is 1 unless the record keeps
     only a sample of the rounds.
     """
@@ -121,5 +123,5 @@ def _weights(record: Record, rounds: NDArray[np.int64]) -> NDArray[Any]:
     return weights
 
 
-def _running_mean(values: NDArray[Any], weights: NDArray[Any]) -> NDArray[Any]:
+def _running_mean(values: NDArray[np.float64], weights: NDArray[np.float64]) -> NDArray[np.float64]:
     return np.asarray(np.cumsum(weights * values) / np.cumsum(weights))

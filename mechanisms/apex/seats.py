@@ -5,7 +5,7 @@ one bid per round.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -48,10 +48,10 @@ class PreferenceReporter:
         """
         return {}
 
-    def part_fits(self, part: Any, agents: int) -> bool:
+    def part_fits(self, part: object, agents: int) -> bool:
         """Return whether ``part`` holds valid preferences of exactly ``agents`` distinct agents."""
         wishes = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
-        return wishes(part) and len({wish[0] for wish in part}) == agents
+        return isinstance(part, tuple) and wishes(part) and len({wish[0] for wish in part}) == agents
 
     whole_fits = part_fits
 
@@ -109,7 +109,7 @@ class AssignmentBidder:
         unit = self.purse.unit
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
-    def part_fits(self, part: Any, agents: int) -> bool:
+    def part_fits(self, part: object, agents: int) -> bool:
         """Return whether ``part`` holds exactly ``agents`` valid (index, bid) pairs."""
         if type(part) is not tuple or len(part) != 2 * agents:
             return False
@@ -118,7 +118,7 @@ class AssignmentBidder:
             for k, bid in zip(part[::2], part[1::2], strict=True)
         )
 
-    def whole_fits(self, whole: Any, agents: int) -> bool:
+    def whole_fits(self, whole: object, agents: int) -> bool:
         """Return whether ``whole`` holds one valid bid per agent."""
         return (
             type(whole) is tuple
@@ -138,7 +138,7 @@ class AssignmentBidder:
         """
         return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
 
-    def menu(self) -> Any:
+    def menu(self) -> AssignmentMenu | RegularisedMenu:
         """Return the prices that the agent faced, for computing what it could have gained by deviating. Long
         runs keep the prices of only a sample of the rounds.
         """
@@ -184,7 +184,7 @@ class RegularisedBidder(AssignmentBidder):
         """
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
-    def menu(self) -> Any:
+    def menu(self) -> AssignmentMenu | RegularisedMenu:
         """Return the lotteries that the agent could have obtained by bidding differently.
 
         They cover only the rounds sampled to bound its gain from deviating.

@@ -16,7 +16,7 @@ NAMED = r"^([a-z]+|[A-Za-z_][\w.]*:[A-Za-z_]\w*)$"
 RULE = ", ".join(f'"{name}"' for name in RULES) + ' or "module:Class"'
 
 
-def _scores(value: Any) -> str:
+def _scores(value: object) -> str:
     return (
         "drawn"
         if isinstance(value, Uniform) or (isinstance(value, dict) and [*value] == ["uniform"])
@@ -33,7 +33,7 @@ def _names(value: Any) -> tuple[str, ...]:
     return tuple(value)
 
 
-def _row(value: Any) -> tuple[float, ...]:
+def _row(value: object) -> tuple[float, ...]:
     if not isinstance(value, list | tuple) or not value:
         raise PydanticCustomError("row", "not a list of numbers")
     return tuple(number(item) for item in value)

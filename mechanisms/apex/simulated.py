@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.game import Workload
+from vicinal.mechanisms.apex.schema import typed_rules
 from vicinal.runner.judge.simulated_run import kept
 
 if TYPE_CHECKING:
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.apex.agent import ApexResult
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.runner.judge.simulated_run import Records
 
@@ -70,7 +72,7 @@ def _whole(rng: random.Random, count: int) -> list[float]:
 
 
 def decided(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, ApexResult], records: Records
 ) -> Iterator[str]:
     """Check the results of a simulated run. Yield an error message if the agents miscounted the group, if
     their outcomes differ, or if another check fails.
@@ -78,7 +80,7 @@ def decided(
     first = next(iter(results.values()))
     if first.agents != len(parts):
         yield f"N = {first.agents}, expected {len(parts)}"
-    shared = next(iter(parts.values())).contract["mechanism"] == "apex-voting"
+    shared = typed_rules(next(iter(parts.values())).rules)["mechanism"] == "apex-voting"
     for name in ("mark", "beta", "play_rounds", *(("drawn", "allocation") if shared else ())):
         if len(said := {getattr(result, name) for result in results.values()}) > 1:
             yield f"agents differ in {name}: {sorted(said)}"

@@ -6,7 +6,7 @@ solution is unique. Newton's method solves the dual, which has a price for each 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -132,7 +132,7 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
     return a, b
 
 
-def decompose(chances: Any, number: float) -> list[int]:
+def decompose(chances: Batch, number: float) -> list[int]:
     """Sample an assignment from a bistochastic matrix, given a uniform number in [0, 1)."""
     from vicinal.mechanisms.apex.assignment import assign
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,7 +35,7 @@ def beginning(rules: str) -> bytes:
     return hashlib.blake2b(rules.encode(), digest_size=16).digest()
 
 
-def following(mark: bytes, round_: int, total: tuple[Any, ...]) -> bytes:
+def following(mark: bytes, round_: int, total: tuple[object, ...]) -> bytes:
     """Return the running hash ``mark``, extended with a round's number and its aggregated bids.
 
     Only integers are hashed, so machines whose exponentials differ in the last bit still agree.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -17,6 +17,7 @@ from vicinal.mechanisms.apex.voting import terms_of
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.mechanisms.apex.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -32,8 +33,8 @@ class VotingReplay:
 
     def __init__(
         self,
-        rules: Mapping[str, Any],
-        own: Mapping[str, Mapping[str, Any]],
+        rules: ApexRules,
+        own: Mapping[str, ApexInput],
         bids: Mapping[str, Sequence[int]],
     ) -> None:
         self.agents = sorted(own)

@@ -121,10 +121,10 @@ class WaveParticipant(Protocol):
         must not depend on the shape of the tree.
         """
 
-    def part_fits(self, part: Any, agents: int) -> bool:
+    def part_fits(self, part: object, agents: int) -> bool:
         """Validate the type, length and range of an aggregate from a subtree of ``agents`` agents."""
 
-    def whole_fits(self, whole: Any, agents: int) -> bool:
+    def whole_fits(self, whole: object, agents: int) -> bool:
         """Return whether a received aggregate over all agents has a valid type, length and range."""
 
 
@@ -248,7 +248,12 @@ def _first(one: Alarm | None, other: Any) -> Alarm | None:
 
 
 def _aloud(
-    schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, body: Any, src: AgentId
+    schedule: Schedule,
+    step: int,
+    tree: ConvergecastResult,
+    player: WaveParticipant,
+    body: object,
+    src: AgentId,
 ) -> bool:
     """Return whether a neighbour's broadcast is well formed.
 
@@ -275,7 +280,12 @@ def _alarming(alarm: Any, rounds: int) -> bool:
 
 
 def _told(
-    schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, part: Any, src: AgentId
+    schedule: Schedule,
+    step: int,
+    tree: ConvergecastResult,
+    player: WaveParticipant,
+    part: object,
+    src: AgentId,
 ) -> bool:
     """Return whether a child's aggregate is well formed and due in this step."""
     due = src in tree.children and schedule.at(step, schedule.depth - tree.hops - 1) is not None

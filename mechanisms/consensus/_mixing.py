@@ -17,7 +17,8 @@ from vicinal.node.consensus._gossip.schedule import SCHEDULE_KEYS
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.interface.game import Rules
+    from vicinal.mechanisms.consensus.schema import ConsensusRules
+
 
 MOST_AGENTS = 500  # the eigenvalues of larger graphs take too long to compute after every run
 
@@ -42,7 +43,7 @@ def check_sequence(graphs: Sequence[Sequence[Sequence[str]]], topology: nx.DiGra
         )
 
 
-def second_eigenvalue(rules: Rules, graph: nx.DiGraph) -> float | None:
+def second_eigenvalue(rules: ConsensusRules, graph: nx.DiGraph) -> float | None:
     """Return the second largest absolute eigenvalue of the averaging matrix, which sets the convergence rate.
 
     Return None if the run has no fixed matrix, or has fewer than 2 or more than ``MOST_AGENTS`` agents.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.mechanisms._result_fields import ExpectedField
+from vicinal.mechanisms.consensus.schema import typed_inputs, typed_results, typed_rules
 from vicinal.node.consensus._gossip.accuracy import BLOCK
 from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus.run import EXACT
@@ -16,7 +17,8 @@ from vicinal.node.consensus.trimmed import trim
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.interface.game import Game, PrivateInput, Rules
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.consensus.schema import ConsensusInput, ConsensusRules
     from vicinal.runner.judge.recorded_run import RecordedRun
 
 
@@ -26,16 +28,17 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     The computed value is included only for trimmed averaging. The ``efficiency`` check covers the others.
     """
     game = evidence.loaded.game()
-    primitive = game.rules["primitive"]
+    rules, private = typed_rules(game.rules), typed_inputs(game.private)
+    primitive = rules["primitive"]
     tree = _build_tree(game.graph) if primitive == "tree" else {}
     trimmed = _replay_trimmed(game) if primitive == "trimmed" else {}
-    size = max(abs(own["value"][0]) for own in game.private.values())
-    for i, result in evidence.results.items():
+    size = max(abs(own["value"][0]) for own in private.values())
+    for i, result in typed_results(evidence.results).items():
         expected = {"primitive": primitive, "exact": primitive in EXACT}
         expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
         if not evidence.free:
             expected["rounds"] = evidence.accounts[i]["rounds"] - _setup_rounds(
-                game.rules, game.private[i], result["diameter"]
+                rules, private[i], result["diameter"]
             )
         for name, value in expected.items():
             yield ExpectedField(i, name, value)
@@ -43,7 +46,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             yield ExpectedField(i, "value", [trimmed[i]], size)
 
 
-def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
+def _setup_rounds(rules: ConsensusRules, private: ConsensusInput, diameter: int) -> int:
     """Return the number of rounds that agents spend on setup, such as finding the graph's diameter, before
     the consensus algorithm begins.
     """
@@ -75,8 +78,9 @@ def _build_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
 
 def _replay_trimmed(game: Game) -> dict[str, float]:
     """Return the estimates of trimmed averaging after its fixed number of rounds."""
-    now = {i: float(own["value"][0]) for i, own in game.private.items()}
-    for _ in range(game.rules["stopping"]["max_rounds"]):
-        kept = {i: [x, *trim(x, [now[j] for j in game.graph[i]], game.rules["f"])] for i, x in now.items()}
+    rules = typed_rules(game.rules)
+    now = {i: float(own["value"][0]) for i, own in typed_inputs(game.private).items()}
+    for _ in range(rules["stopping"]["max_rounds"]):
+        kept = {i: [x, *trim(x, [now[j] for j in game.graph[i]], rules["f"])] for i, x in now.items()}
         now = {i: math.fsum(values) / len(values) for i, values in kept.items()}
     return now

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface._standing import StandingAdapter, check_keys
 from vicinal.interface.errors import invalid, shown
@@ -24,13 +24,13 @@ class ValuesAdapter(StandingAdapter):
     input_keys: ClassVar[Mapping[str, str]] = {"environment.values": "value"}
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         section.setdefault("shape", [1])
 
     def check_public(self) -> None:
         self.check_forecast(self.build(self.spec))
 
-    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         check_keys(values, ["value"])
         if isinstance(values["value"], str | bool | dict):
             raise invalid("value", f"got {shown(values['value'])}", "a number or an array of numbers")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 import networkx as nx
 import numpy as np
@@ -12,6 +12,7 @@ from vicinal.interface.errors import Invalid, Problem, invalid, listed, not_ever
 from vicinal.interface.mechanism import later
 from vicinal.mechanisms.consensus import environment
 from vicinal.mechanisms.consensus._mixing import check_sequence
+from vicinal.mechanisms.consensus.schema import typed_input, typed_inputs
 from vicinal.mechanisms.consensus.sections import ConsensusEnvironment
 from vicinal.node.consensus._asynchronous import MOST_NUMBERS
 from vicinal.node.consensus._gossip.rounds import MIXERS
@@ -147,7 +148,7 @@ def robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]
 
 def draw_values(
     environment: ConsensusEnvironment, agents: Sequence[str], seed: int
-) -> dict[str, dict[str, Any]]:
+) -> dict[str, PrivateInput]:
     """Return each agent's private input, ``{"family": "value", "value": [numbers]}``.
 
     Random values come from ``numpy.random.default_rng(seed)``, in order of id. Arrays are flattened, and
@@ -197,7 +198,7 @@ def _times(shape: Sequence[int]) -> str:
     return " x ".join(map(str, shape))
 
 
-def contract(spec: Scenario) -> dict[str, Any]:
+def contract(spec: Scenario) -> dict[str, object]:
     """Return the consensus settings that all agents know. Optional keys appear only if they are set."""
     mechanism, stopping = spec.mechanism, spec.stopping
     optional = ("rho", "f", "diameter")
@@ -253,17 +254,19 @@ class PrivateValues(Environment):
         inputs = environment.draw_values(spec.environment, tuple(graph), spec.seed)
         if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGES:
             for agent, own in inputs.items():
-                _check_values(spec, agent, own["value"])
+                _check_values(spec, agent, typed_input(own)["value"])
             # If the graph has any one-way edge, tell every agent, because an agent cannot always detect this
             # from its own edges.
             if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
                 return {agent: {**own, "directed": True} for agent, own in inputs.items()}
         return inputs
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, dict[str, object]]:
         """Return scenario sections that list every agent's values explicitly."""
-        values = {i: np.reshape(o["value"], o.get("shape", -1)).tolist() for i, o in own.items()}
-        sections = {"environment": {"kind": self.kind, "values": values}}
+        values = {
+            i: np.reshape(o["value"], o.get("shape", -1)).tolist() for i, o in typed_inputs(own).items()
+        }
+        sections: dict[str, dict[str, object]] = {"environment": {"kind": self.kind, "values": values}}
         if spec.environment.weights:
             sections["environment"]["weights"] = spec.environment.weights
         # Omit the default tolerance from the written scenario. The default is a relative tolerance, but an
@@ -272,6 +275,6 @@ class PrivateValues(Environment):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
         return sections
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's value for display."""
         return "[environment.values]  private", {key: own[key] for key in ("value", "weight") if key in own}

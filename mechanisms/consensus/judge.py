@@ -12,6 +12,7 @@ import numpy as np
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import EFFICIENCY, FEASIBILITY, Check, measured, shown
 from vicinal.mechanisms.consensus._mixing import second_eigenvalue
+from vicinal.mechanisms.consensus.schema import typed_inputs, typed_results, typed_rules
 from vicinal.node.consensus._gossip.accuracy import MOST_RECORDED
 from vicinal.node.consensus.expected import ConsensusProblem
 from vicinal.node.consensus.run import EXACT
@@ -19,7 +20,8 @@ from vicinal.node.consensus.run import EXACT
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from vicinal.interface.game import FinishedRun, PrivateInput, Rules
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.consensus.schema import ConsensusInput, ConsensusRules
     from vicinal.runner.judge.result import Result
 
 # At most this many connected components get their own line in the output.
@@ -30,7 +32,7 @@ CONVEX = ("ratio", "metropolis", "trimmed")
 ROUNDING = 1e-12
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' values with the exact ones, separately in each connected component.
 
     Returns:
@@ -58,7 +60,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
             of the mean. None without a complete record, or if the run does not average over all agents.
             Only recorded rounds count, so a thinned record gives a number up to about 2 % too large.
     """
-    rules, results, parts = run.game.rules, run.results, run.finished_components
+    private = typed_inputs(run.game.private)
+    rules, results, parts = typed_rules(run.game.rules), typed_results(run.results), run.finished_components
     primitive = rules["primitive"]
     exact = primitive in EXACT
     errors: list[float] = []
@@ -67,7 +70,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     scaled: list[float] = []
     identical, expected, inputs = True, {}, {}
     for part in parts:
-        truth = _problem(run.game.private, part.agents)
+        truth = _problem(private, part.agents)
         found = [list(results[i]["value"]) for i in part.reported]
         expected[part.agents] = list(truth.expected(primitive, part.diameter))
         inputs[part.agents] = [truth.minimum[0], truth.maximum[0]]
@@ -101,7 +104,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     whole = len(parts[0].agents) == len(run.game.graph)
     optional = {
         "scaled_error": min(max(scaled), sys.float_info.max) if scaled else None,
-        "shape": next(iter(run.game.private.values())).get("shape"),
+        "shape": next(iter(private.values())).get("shape"),
         "second_eigenvalue": second_eigenvalue(rules, run.game.graph) if whole else None,
         "bypassed": [list(edge) for edge in bypassed] or None,
     }
@@ -115,7 +118,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     return numbers
 
 
-def _problem(private: Mapping[str, PrivateInput], agents: Iterable[str]) -> ConsensusProblem:
+def _problem(private: Mapping[str, ConsensusInput], agents: Iterable[str]) -> ConsensusProblem:
     """Return an object that computes the exact consensus results from these agents' private inputs."""
     values = {i: private[i]["value"] for i in agents}
     return ConsensusProblem(values, {i: private[i]["weight"] for i in values if "weight" in private[i]})
@@ -131,12 +134,12 @@ def _diameter(graph: nx.DiGraph, bypassed: Iterable[tuple[str, ...]]) -> int | N
     return int(nx.diameter(rest)) if nx.is_strongly_connected(rest) else None
 
 
-def _tolerances(rules: Rules, truth: ConsensusProblem) -> list[float]:
+def _tolerances(rules: ConsensusRules, truth: ConsensusProblem) -> list[float]:
     """Return the guaranteed bound on the absolute error of each coordinate of the consensus value."""
     return [_tolerance(rules, *bounds) for bounds in zip(truth.minimum, truth.maximum, strict=True)]
 
 
-def _tolerance(rules: Rules, low: float, high: float) -> float:
+def _tolerance(rules: ConsensusRules, low: float, high: float) -> float:
     """Return the guaranteed bound on an estimate's absolute error, for inputs from ``low`` to ``high``."""
     if rules["primitive"] in (*EXACT, "trimmed"):
         return 0.0
@@ -149,14 +152,15 @@ def _tolerance(rules: Rules, low: float, high: float) -> float:
 
 
 def _beyond(run: FinishedRun) -> float | None:
-    rules = run.game.rules
+    private = typed_inputs(run.game.private)
+    rules = typed_rules(run.game.rules)
     if run.record is None or rules["primitive"] not in CONVEX or rules.get("rho") is not None:
         return None
-    if "accelerate" in rules or any(len(own["value"]) > 1 for own in run.game.private.values()):
+    if "accelerate" in rules or any(len(own["value"]) > 1 for own in private.values()):
         return None
     series = (piece.series("estimate")[1] for piece in run.record._scan())
     extremes = [float(f(values)) for values in series if values.size for f in (np.nanmin, np.nanmax)]
-    inputs = [own["value"][0] for own in run.game.private.values()]
+    inputs = [own["value"][0] for own in private.values()]
     if not extremes:
         return None
     off = max(min(inputs) - min(extremes), max(extremes) - max(inputs), 0.0)

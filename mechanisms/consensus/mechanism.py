@@ -11,6 +11,7 @@ from vicinal.interface.mechanism import Mechanism, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.consensus import environment
+from vicinal.mechanisms.consensus.schema import typed_inputs, typed_rules
 from vicinal.mechanisms.consensus.sections import ConsensusMechanism
 from vicinal.node.consensus._gossip.accuracy import MOST_RECORDED, norm
 
@@ -62,7 +63,7 @@ class Consensus(Mechanism):
 
         A graph that is provably not robust is already refused when the scenario is loaded.
         """
-        rules = game.rules
+        rules = typed_rules(game.rules)
         if rules["primitive"] != "trimmed" or not rules["f"]:
             return None
         need, (_, proven) = environment.robustness(rules["f"], game.graph)
@@ -125,12 +126,12 @@ class Consensus(Mechanism):
         """
         from vicinal.mechanisms.consensus.judge import _problem
 
-        primitive = game.rules["primitive"]
+        primitive = typed_rules(game.rules)["primitive"]
         if primitive in COUNTED:
             return _counts({i: [float(len(game.private))] for i in game.private}, "all agents")
         if primitive in ("diameter", "trimmed"):
             return None
-        expected = list(_problem(game.private, game.private).expected(primitive))
+        expected = list(_problem(typed_inputs(game.private), game.private).expected(primitive))
         return _estimates(primitive, {}, dict.fromkeys(game.private, expected), False)
 
     workloads = later("vicinal.mechanisms.consensus.simulated:WORKLOADS")

@@ -12,7 +12,7 @@ from vicinal.node.consensus._gossip.schedule import SCHEDULE_KEYS
 from vicinal.topologies.values import AgentId, Seed, Uniform, _per_good, crossed
 
 
-def _values(value: Any) -> str:
+def _values(value: object) -> str:
     return (
         "drawn"
         if isinstance(value, Uniform) or (isinstance(value, dict) and [*value] == ["uniform"])

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.consensus.judge import _problem, _tolerance, _tolerances
+from vicinal.mechanisms.consensus.schema import typed_input, typed_rules
 from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus._scale import centre
 from vicinal.runner.judge.simulated_run import diameter
@@ -69,9 +70,9 @@ def consensus(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """Yield a violation if an exact result is wrong, or an average is outside the tolerance."""
-    rules = next(iter(parts.values())).contract
+    rules = typed_rules(next(iter(parts.values())).rules)
     primitive = rules["primitive"]
-    columns = list(zip(*(parts[i].utility["value"] for i in parts), strict=True))
+    columns = list(zip(*(typed_input(parts[i].private)["value"] for i in parts), strict=True))
     found = {i: results[i].value for i in parts}
     exact: tuple[float, ...] | None = None
     match primitive:
@@ -111,9 +112,9 @@ def free_consensus(
 
 def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]) -> Iterator[str]:
     """Yield a violation if agents report convergence but their estimates are outside the tolerance."""
-    rules = next(iter(parts.values())).contract
+    rules = typed_rules(next(iter(parts.values())).rules)
     primitive = rules["primitive"]
-    values = [parts[i].utility["value"][0] for i in parts]
+    values = [typed_input(parts[i].private)["value"][0] for i in parts]
     found = {i: results[i].value for i in parts}
     if len({results[i].satisfied for i in parts}) != 1:
         yield f"{primitive}: only some agents had converged when they stopped"
@@ -123,8 +124,8 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"
     elif applies(rules, next(iter(parts.values())).private):
-        truth = _problem({i: dict(part.private) for i, part in parts.items()}, parts)
-        limits = _tolerances(dict(rules), truth)
+        truth = _problem({i: typed_input(part.private) for i, part in parts.items()}, parts)
+        limits = _tolerances(rules, truth)
         for i, value in found.items():
             if any(abs(x - due) > most for x, due, most in zip(value, truth.mean, limits, strict=True)):
                 yield f"{primitive}: converged, but {i} is {truth.error(primitive, value):.3g} off the mean"
@@ -132,7 +133,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
     else:
-        mean, limit = math.fsum(values) / len(values), _tolerance(dict(rules), min(values), max(values))
+        mean, limit = math.fsum(values) / len(values), _tolerance(rules, min(values), max(values))
         rounding = ROUNDING * 0.5 * (max(values) - min(values))
         # Allow a larger error for Chebyshev acceleration and flow updating, which do not converge
         # monotonically. Their estimates may drift apart between passing the convergence test and stopping.
@@ -153,7 +154,7 @@ def balance(part: AgentConfig, say: Say) -> str | None:
     Its numerator y, plus all that it sent, minus all that it received, must equal its input x. The same sum
     for its denominator z must equal 1.
     """
-    if part.rules["primitive"] != "ratio" or say.snapshot is None:
+    if typed_rules(part.rules)["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
     (x,) = centre(part, say.snapshot[0][0][2:]).utility["value"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.convex.agent import _conclude, _join, _play, _PriceSearch, _reproducible
+from vicinal.mechanisms.convex.schema import typed_input
 from vicinal.node.consensus._wave_block import WholeTree
 from vicinal.node.protocol.block import one_by_one
 from vicinal.node.protocol.errors import Misaligned
@@ -36,7 +37,10 @@ def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     if not closed or any(tree.agents != len(configs) for tree, _ in joined.values()):
         return (yield from one_by_one({i: _play(configs[i], *joined[i]) for i in configs}, hears))
     whole = WholeTree({i: tree for i, (tree, _) in joined.items()})
-    searches = {i: _PriceSearch(tree, task, configs[i].private["rule"]) for i, (tree, task) in joined.items()}
+    searches = {
+        i: _PriceSearch(tree, task, typed_input(configs[i].private)["rule"])
+        for i, (tree, task) in joined.items()
+    }
     reply: Reply | FloatingPointError | None = None
     while True:
         with _reproducible():

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.interface._chart import PeriodChart
 from vicinal.mechanisms.convex._program import Array, largest, series
+from vicinal.mechanisms.convex.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
@@ -25,15 +26,16 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
 
     The overview shows overloaded limits first, then those with the highest prices.
     """
+    rules = typed_rules(game.rules)
     prices, conflict = found.numbers.get("limit_prices", {}), found.numbers.get("conflict", {})
-    uses = _assign_colours({name: _chart_uses(game, found, name) for name in sorted(game.rules["limits"])})
+    uses = _assign_colours({name: _chart_uses(game, found, name) for name in sorted(rules["limits"])})
     names = sorted(uses, key=lambda name: (name not in conflict, -largest(np.abs(prices.get(name, 0.0)))))
     charts = [replace(uses[name], subject="") for name in names[:_MOST]]
     if len(names) > _MOST:
         charts[0] = replace(charts[0], title=f"{charts[0].title} ({_MOST} of {len(names)} limits are drawn)")
     if not prices:
         return [*charts, *uses.values()]
-    tariff = series(next(iter(game.private.values()))["tariff"], game.rules["periods"])
+    tariff = series(next(iter(typed_inputs(game.private).values()))["tariff"], rules["periods"])
 
     def chart_prices(title: str, limits: list[str], subject: str = "") -> PeriodChart:
         lines = {name: prices[name] for name in limits} | (
@@ -68,7 +70,7 @@ def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, st
     """
     if len(members) <= _MOST:
         return {i: i for i in members}
-    kinds = {i: game.private[i]["device"]["device"] for i in members}
+    kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
     if len(set(kinds.values())) > 1:
         return kinds
     ranked = sorted(members, key=lambda i: -sum(map(abs, found.allocation[i])))
@@ -80,14 +82,15 @@ def _chart_uses(game: Game, found: Result, limit: str) -> PeriodChart:
     """Return a stacked chart of the agents' power use under one shared limit, with lines for the total and
     for the limit's bounds.
     """
-    members = [i for i in found.allocation if limit in game.private[i]["coefficients"]]
+    rules, private = typed_rules(game.rules), typed_inputs(game.private)
+    members = [i for i in found.allocation if limit in private[i]["coefficients"]]
     layers: dict[str, Array] = {}
     for agent, label in _label_layers(game, found, members).items():
-        own, use = game.private[agent], np.array(found.allocation[agent])
+        own, use = private[agent], np.array(found.allocation[agent])
         layers[label] = layers.get(label, 0.0) + own["coefficients"][limit] * use
     height, lines = largest(np.abs(list(layers.values())).sum(0)), {"total": found.loads[limit]}
-    for side, bound in game.rules["limits"][limit].items():
+    for side, bound in rules["limits"][limit].items():
         if largest(np.abs(bound)) <= _FAR * height:
-            lines[side] = series(bound, game.rules["periods"]).tolist()
+            lines[side] = series(bound, rules["periods"]).tolist()
     stacked = {label: layer.tolist() for label, layer in layers.items()}
     return PeriodChart("loads", f"Use under {limit}", "power", stacked, lines, limit)

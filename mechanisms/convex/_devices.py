@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -15,14 +15,16 @@ from vicinal.mechanisms.convex._program import Array, Program, series
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from vicinal.mechanisms.convex.schema import ClearingInput
+
 Profile = float | list[float]
 Rows = list[list[float]]
 
 
-def build_program(private: Mapping[str, Any]) -> Program:
+def build_program(private: ClearingInput) -> Program:
     """Build the convex program for the device in an agent's private input. Its cost includes the tariff."""
     periods, hours, keys = private["periods"], private["hours"], dict(private["device"])
-    program = DEVICES[keys.pop("device")](periods, hours, **keys)
+    program = DEVICES[str(keys.pop("device"))](periods, hours, **keys)
     tariff = hours * series(private["tariff"], periods)
     return replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
 

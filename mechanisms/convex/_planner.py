@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import clarabel
 import numpy as np
@@ -13,11 +13,13 @@ from scipy import sparse
 from vicinal.mechanisms.convex._program import Array, Program, largest
 from vicinal.mechanisms.convex._search import OVERSIZED, Limits, Task, cap_units, derive_units, measure_units
 from vicinal.mechanisms.convex._solver import list_cones, prepare, prepare_conic, respond
+from vicinal.mechanisms.convex.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.interface.game import Game, Results
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.convex.schema import ClearingResultData
 
 
 class Planner:
@@ -25,10 +27,11 @@ class Planner:
     given, affect only the choice of those units.
     """
 
-    def __init__(self, game: Game, results: Results | None = None) -> None:
-        self.limits = Limits.from_rules(game.rules)
-        self.hours: float = next(iter(game.private.values()))["hours"]
-        given = {i: Task.from_input(game.rules, game.private[i]) for i in sorted(game.private)}
+    def __init__(self, game: Game, results: Mapping[str, ClearingResultData] | None = None) -> None:
+        rules, private = typed_rules(game.rules), typed_inputs(game.private)
+        self.limits = Limits.from_rules(rules)
+        self.hours = next(iter(private.values()))["hours"]
+        given = {i: Task.from_input(rules, private[i]) for i in sorted(private)}
         self.members = np.maximum(np.sum([task.coefficients != 0 for task in given.values()], axis=0), 1)
         self._normalise(given, {})
         if results is None:
@@ -52,7 +55,7 @@ class Planner:
         totals = [np.sum(terms, axis=0) for terms in zip(*sums, strict=True)]
         self.units = derive_units(totals, np.max(maxima, axis=0).tolist(), self.limits)
 
-    def read_prices(self, result: Mapping[str, Any]) -> Array:
+    def read_prices(self, result: ClearingResultData) -> Array:
         """Return an agent's reported prices by limit and period."""
         return self.limits.clip_prices(np.reshape(result["price"], self.limits.lower.shape))
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
+from numpy.typing import ArrayLike, NDArray
 
 Array = NDArray[Any]
 
@@ -20,7 +20,7 @@ def largest(*values: Array | float) -> float:
     return float(most)
 
 
-def series(value: Any, length: int) -> Array:
+def series(value: ArrayLike, length: int) -> Array:
     """Return a number or a list as a vector of this length."""
     return np.full(length, value, dtype=np.float64)
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.mechanisms.convex._devices import build_program
 from vicinal.mechanisms.convex._program import Array, Program, largest, series
 from vicinal.node.consensus._waves import Reply, Wave
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.convex.schema import ClearingInput, ClearingRules
 
 # The largest constraint violation that the "newton" search accepts, relative to the constraint's size.
 FEASIBLE = 1e-9
@@ -32,7 +35,7 @@ class Limits:
     upper: Array
 
     @classmethod
-    def from_rules(cls, rules: Mapping[str, Any]) -> Limits:
+    def from_rules(cls, rules: ClearingRules) -> Limits:
         """Read the limits from the public rules, in the order of their names."""
         names = tuple(sorted(rules["limits"]))
         tables = [rules["limits"][name] for name in names]
@@ -90,7 +93,7 @@ class Task:
     may_rescale: bool = False
 
     @classmethod
-    def from_input(cls, rules: Mapping[str, Any], private: Mapping[str, Any]) -> Task:
+    def from_input(cls, rules: ClearingRules, private: ClearingInput) -> Task:
         """Build the task from the public rules and an agent's private input."""
         limits, stopping = Limits.from_rules(rules), rules["stopping"]
         coefficients = np.array([private["coefficients"].get(name, 0.0) for name in limits.names])

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.convex.agent import ClearingResult
     from vicinal.node.protocol import AgentConfig
     from vicinal.runner.judge.simulated_run import Records
 
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 _FEW = 10
 
 
-def _sample_device(rng: random.Random, periods: int) -> dict[str, Any]:
+def _sample_device(rng: random.Random, periods: int) -> dict[str, object]:
     """Return a random device that never has to draw more than 1 unit of power in a period."""
     need = rng.uniform(0.3, 0.9)
     devices: list[dict[str, Any]] = [
@@ -60,7 +61,9 @@ def _sample(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
     }
 
 
-def _check(configs: Mapping[str, AgentConfig], results: Mapping[str, Any], records: Records) -> Iterator[str]:
+def _check(
+    configs: Mapping[str, AgentConfig], results: Mapping[str, ClearingResult], records: Records
+) -> Iterator[str]:
     """Yield an error message for each failed check. It is also an error if the price search stalls before
     it reaches its iteration limit.
     """

@@ -39,7 +39,7 @@ class HorizonAdapter(StandingAdapter):
     time_keys = _TIMES["vehicle"]
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         section["agents"] = {}
         # Scenario validation rejects a time series with a start time, so replace each such series with a
         # placeholder number. ``check_public`` reads the original series from the network file.
@@ -83,7 +83,7 @@ class HorizonAdapter(StandingAdapter):
             if not own["coefficients"]:
                 raise invalid("environment.limits", f"none includes {member}", "a limit for every member")
 
-    def describe_terms(self) -> dict[str, Any]:
+    def describe_terms(self) -> dict[str, object]:
         return {"limits": self._limits}
 
     def list_capacities(self) -> dict[str, float]:
@@ -92,7 +92,7 @@ class HorizonAdapter(StandingAdapter):
     def list_resources(self, member: str) -> Collection[str]:
         return list(self._public[member]["coefficients"])
 
-    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         return {"function": str(values["function"])} if "function" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
@@ -122,7 +122,7 @@ class HorizonAdapter(StandingAdapter):
         return {"device": device, "times": times, "tariff": tariff, "rule": rule}
 
     def _read_device(
-        self, member: str, given: Mapping[str, Any], tariff: Any, *, timed: bool
+        self, member: str, given: Mapping[str, Any], tariff: object, *, timed: bool
     ) -> dict[str, Any]:
         """Validate a device. If ``timed`` is true, skip the check that the device can meet its energy or
         temperature targets. In that case, each decision of the network computes which targets are still
@@ -137,7 +137,7 @@ class HorizonAdapter(StandingAdapter):
         )
         device: dict[str, Any] = spec.environment.agents[member].model_dump(exclude_none=True)
 
-        def locate(values: Mapping[str, Any]) -> Table:
+        def locate(values: Mapping[str, object]) -> Table:
             return Table(f"environment.agents.{member}", values, horizon.periods, horizon.hours)
 
         locate({"tariff": spec.environment.tariff}).profile("tariff")

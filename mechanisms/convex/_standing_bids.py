@@ -6,7 +6,7 @@ decision.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -16,6 +16,7 @@ from vicinal.interface._standing_bids import (
     count_steps,
     run_mechanism,
 )
+from vicinal.mechanisms.convex.schema import typed_input, typed_rules
 from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms, Verdict
 from vicinal.node.consensus.spanning_tree import convergecast
 
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
 
-def _adopt_rule(private: Mapping[str, Any], roll: RollCall) -> PrivateInput:
+def _adopt_rule(private: Mapping[str, object], roll: RollCall) -> PrivateInput:
     """Return the private input with the price search that all participants will use: "admm" if any of them
     needs it, and otherwise "newton".
     """
@@ -46,7 +47,7 @@ class ScheduleBid(RepeatedBid):
         self, mechanism: Mechanism, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: Occasion
     ) -> None:
         super().__init__(mechanism, rules, private, occasion, names=["first period"])
-        self._plan, self.terms = plan, Terms(maxima=(float(private["rule"] == "admm"),))
+        self._plan, self.terms = plan, Terms(maxima=(float(typed_input(private)["rule"] == "admm"),))
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         self.private = _adopt_rule(self.private, roll)
@@ -78,7 +79,7 @@ class FirstPeriodBid(Bid):
             step,
         )
         self._weights = weights = np.array(
-            [private["coefficients"].get(j, 0.0) for j in sorted(rules["limits"])]
+            [typed_input(private)["coefficients"].get(j, 0.0) for j in sorted(typed_rules(rules)["limits"])]
         )
         entitled = min(share / a for share, a in zip(occasion.fallback, weights.tolist(), strict=True) if a)
         wanted = entitled if plan.wanted is None else plan.wanted
@@ -88,23 +89,26 @@ class FirstPeriodBid(Bid):
         active = plan.device["device"] != "load" or np.max(plan.device["power"]) > entitled
         self.terms = Terms(
             tuple(np.r_[weights * self._kept, weights * self._extra].tolist()),
-            (float(private["rule"] == "admm"), float(active)),
+            (float(typed_input(private)["rule"] == "admm"), float(active)),
         )
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         pool, status, converged = np.array(roll.pool), "optimal", True
         power, price, schedule = self._ration(roll), np.zeros(len(pool)), None
         if roll.totals.maxima[1]:
-            limits = {j: {"upper": x} for j, x in zip(sorted(self._rules["limits"]), roll.pool, strict=True)}
+            limits = {
+                j: {"upper": x}
+                for j, x in zip(sorted(typed_rules(self._rules)["limits"]), roll.pool, strict=True)
+            }
             rules, private = {**self._rules, "limits": limits}, _adopt_rule(self._private, roll)
             result = yield from run_mechanism(config, self._occasion.number, rules, private)
             status, converged = result.status, result.satisfied or result.status == "infeasible"
             if status == "optimal":
                 schedule = list(result.allocation)
-                quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * private["hours"]
+                quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * typed_input(private)["hours"]
                 power, price = yield from self._settle(config.agent, roll, max(0.0, schedule[0]), quotes)
         else:
-            schedule = np.full(self._rules["periods"], self._plan.device["power"]).tolist()
+            schedule = np.full(typed_rules(self._rules)["periods"], self._plan.device["power"]).tolist()
         supplies = schedule is not None and min(schedule) * self._weights.max() < -self._step
         payment = float(price @ (self._weights * power - self._occasion.fallback)) + 0.0
         return Proposal(

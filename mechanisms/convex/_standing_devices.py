@@ -164,7 +164,7 @@ def _plan_vehicle(
 
 def _model_delayed_charging(
     use: Array, need: float, power: float, before: float, delay: float, square: float
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Return the convex program of a vehicle charger whose limit rises only after a delay (the guard
     time). Its mean power per period, summed over all periods, must equal ``need``.
 

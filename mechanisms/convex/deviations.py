@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.convex.schema import typed_results
 from vicinal.mechanisms.convex.strategies import Overstate, claim_factor
 
 if TYPE_CHECKING:
@@ -20,7 +21,7 @@ class ClearingDeviations(DeviationModel):
     """Deviations in which an agent schedules as if its costs were different."""
 
     protocol = "vicinal.mechanisms.convex.agent:clearing"
-    strategies: ClassVar[Mapping[str, type[Any]]] = {"overstate": Overstate}
+    strategies: ClassVar[Mapping[str, type[Strategy]]] = {"overstate": Overstate}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Return each agent's payoff as a function of its deviation, with prices fixed at their final
@@ -29,10 +30,11 @@ class ClearingDeviations(DeviationModel):
         from vicinal.mechanisms.convex._planner import Planner
         from vicinal.runner.errors import UserError
 
-        first = next(iter(results.values()))
+        reported = typed_results(results)
+        first = next(iter(reported.values()))
         if (status := first["status"]) != "optimal":
             raise UserError(f"the honest run is {status}; deviations need a scenario that has a solution")
-        planner = Planner(game, results)
+        planner = Planner(game, reported)
         price = planner.read_prices(first) * planner.hours
 
         def payoff(agent: str, strategy: Strategy, round_: int) -> float:

@@ -12,6 +12,7 @@ from vicinal.interface.legend import Legend
 from vicinal.mechanisms.convex._devices import build_program
 from vicinal.mechanisms.convex._models import compile_model
 from vicinal.mechanisms.convex._validation import Table, check_agents, check_device, read_members
+from vicinal.mechanisms.convex.schema import typed_input, typed_inputs
 from vicinal.mechanisms.convex.sections import ConvexEnvironment
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ class Convex(Environment):
     agent_table = "environment.agents"
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the environment keys that make each named capacity an upper limit on the agents'
         total use.
         """
@@ -52,7 +53,7 @@ class Convex(Environment):
         section = spec.environment.model_dump(exclude_none=True)
         common = {name: section[name] for name in ("periods", "hours", "tariff")}
 
-        def locate(values: Mapping[str, Any], *keys: str) -> Table:
+        def locate(values: Mapping[str, object], *keys: str) -> Table:
             return Table(key_path(("environment", *keys)), values, section["periods"], section["hours"])
 
         locate(section).profile("tariff")
@@ -76,10 +77,12 @@ class Convex(Environment):
         rule = _choose_rule(spec.mechanism.prices, private, list(members.values()), section["periods"])
         return {agent: {**own, "rule": rule} for agent, own in private.items()}
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the [environment] section with each cvxpy model replaced by its compiled matrices."""
         section = spec.environment.model_dump(exclude_none=True, exclude={"agents"})
-        return {"environment": {**section, "agents": {agent: own[agent]["device"] for agent in own}}}
+        return {
+            "environment": {**section, "agents": {agent: typed_input(own[agent])["device"] for agent in own}}
+        }
 
     def optimum(self, game: Game) -> Amounts | None:
         """Return each agent's use per period in an optimal solution, or None if the solver finds none."""
@@ -97,19 +100,21 @@ class Convex(Environment):
         """
         from vicinal.mechanisms.convex._planner import price_use
 
-        return -price_use(build_program(own), np.array(amounts))
+        return -price_use(build_program(typed_input(own)), np.array(amounts))
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
-        device = own["device"]
+        heading, device = "[environment.agents]  private", typed_input(own)["device"]
         if device["device"] == "program":
             rows = len(device.get("b", ())) + len(device.get("h", ()))
-            device = {"device": "program", "variables": len(device["q"]), "constraints": rows}
-        return "[environment.agents]  private", device
+            return heading, {"device": "program", "variables": len(device["q"]), "constraints": rows}
+        return heading, device
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that labels each agent with its kind of device."""
-        return Legend(roles={agent: own["device"]["device"] for agent, own in game.private.items()})
+        return Legend(
+            roles={agent: own["device"]["device"] for agent, own in typed_inputs(game.private).items()}
+        )
 
 
 def _choose_rule(
@@ -132,7 +137,7 @@ def _choose_rule(
         )
     obstacles = [
         f"{agent} has {cone.replace('_', '-')} cones"
-        for agent, own in private.items()
+        for agent, own in typed_inputs(private).items()
         for cone in ("second_order", "exponential")
         if own["device"].get(cone)
     ]

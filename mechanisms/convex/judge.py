@@ -5,7 +5,7 @@ optimum need not be unique.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -15,12 +15,14 @@ from vicinal.mechanisms._result_fields import ExpectedField, compare_fields
 from vicinal.mechanisms.convex._planner import Planner
 from vicinal.mechanisms.convex._program import Array, largest, measure_violation
 from vicinal.mechanisms.convex._search import FEASIBLE
+from vicinal.mechanisms.convex.schema import typed_inputs, typed_results, typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from vicinal.interface.checks import Check
-    from vicinal.interface.game import FinishedRun, Game, Results
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.convex.schema import ClearingResultData
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
@@ -33,7 +35,7 @@ _BALANCED = 1e-10
 class _Outcome:
     """The loads, costs and taxes that follow from the agents' reported variables and prices."""
 
-    def __init__(self, game: Game, results: Results) -> None:
+    def __init__(self, game: Game, results: Mapping[str, ClearingResultData]) -> None:
         self.planner = planner = Planner(game.among(results), results)
         self.first = first = next(iter(results.values()))
         self.price = planner.read_prices(first) * (1.0 if first["status"] == "infeasible" else planner.hours)
@@ -58,19 +60,20 @@ class _Outcome:
         return dict(zip(self.planner.limits.names, values.tolist(), strict=True))
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Return the outcome of a finished run, with its cost, constraint violation and regret."""
-    outcome, results = _Outcome(run.game, run.results), run.results
+    results, tolerance = typed_results(run.results), typed_rules(run.game.rules)["stopping"]["tolerance"]
+    outcome = _Outcome(run.game, results)
     planner, status = outcome.planner, outcome.first["status"]
     # The root of the spanning tree may accept a solution that another agent rejects. Count the search as
     # stalled unless all agents accepted the solution.
     if not all(result["satisfied"] for result in results.values()):
         status = "stalled"
-    numbers = {
+    numbers: dict[str, object] = {
         "status": status,
-        "price_rule": next(iter(run.game.private.values()))["rule"],
+        "price_rule": next(iter(typed_inputs(run.game.private).values()))["rule"],
         "steps": outcome.first["steps"],
-        "tolerance": run.game.rules["stopping"]["tolerance"],
+        "tolerance": tolerance,
         "allocation": {i: list(result["allocation"]) for i, result in results.items()},
         "taxes": {i: result["tax"] for i, result in results.items()},
         "loads": outcome.by_limit(outcome.load),
@@ -80,7 +83,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "violation": largest(outcome.violation, outcome.excess / planner.units.size),
     }
     if status == "infeasible":
-        return numbers | _explain_overload(outcome, numbers["tolerance"])
+        return numbers | _explain_overload(outcome, tolerance)
     best = planner.solve(outcome.turnover)
     gains = [outcome.costs[i] + results[i]["tax"] - planner.least_outlay(i, outcome.price) for i in results]
     return numbers | {
@@ -92,7 +95,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     }
 
 
-def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
+def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, object]:
     """Describe an infeasible run: the least possible excess over the limits, and which limits cause it.
 
     The agents' schedules bound that excess from above, and their multipliers bound it from below.
@@ -121,11 +124,11 @@ def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
 
 def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[int]]]:
     """Yield (agent, periods) for each lossy battery that both charges and discharges in those periods."""
-    for agent, result in run.results.items():
-        device = run.game.private[agent]["device"]
+    for agent, result in typed_results(run.results).items():
+        device = typed_inputs(run.game.private)[agent]["device"]
         if device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0 and device["power"]:
             both = np.reshape(result["variables"], (3, -1))[:2].min(0)
-            if periods := np.flatnonzero(both > 1e-3 * device["power"]).tolist():
+            if periods := np.flatnonzero(both > 1e-3 * np.asarray(device["power"])).tolist():
                 yield agent, periods
 
 
@@ -186,7 +189,7 @@ def list_checks(found: Result) -> Iterator[Check]:
 
 def verify(evidence: RecordedRun) -> Iterator[Check]:
     """Recompute the agents' results and evaluate the checks again."""
-    outcome, fields = _Outcome(evidence.loaded.game(), evidence.results), []
+    outcome, fields = _Outcome(evidence.loaded.game(), typed_results(evidence.results)), []
     planner, first = outcome.planner, outcome.first
     status = (
         "infeasible" if first["status"] == "infeasible" else "optimal" if first["satisfied"] else "stalled"

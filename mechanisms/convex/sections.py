@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, Discriminator, Field, Tag
 from vicinal.interface.section import Section
 
 
-def _to_integer(value: Any) -> Any:
+def _to_integer(value: object) -> object:
     """Accept 2.0 for 2, because a data frame stores a column with empty cells as floats."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 

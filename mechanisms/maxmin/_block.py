@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.maxmin.agent import _play
+from vicinal.mechanisms.maxmin.schema import typed_rules
 from vicinal.node.consensus.census import census
 from vicinal.node.protocol.block import one_by_one
 from vicinal.node.protocol.segments import Edges
@@ -23,7 +24,7 @@ def fits(part: AgentConfig) -> bool:
     """Return whether ``block``, which runs all agents in one process, supports this agent. The agent must
     have neighbours, and its protocol may use only the size and diameter of the graph.
     """
-    return bool(part.rules["truth"] == "dominant" and part.in_neighbours)
+    return bool(typed_rules(part.rules)["truth"] == "dominant" and part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> None:

@@ -10,6 +10,7 @@ import math
 import sys
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.maxmin.schema import typed_input
 from vicinal.node.consensus.extremes import minimum
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, optional, real, row
@@ -42,7 +43,8 @@ def fill(
         wanted: the agent that manages each of the links that this agent claims to need.
         agents, diameter: the size and diameter of the graph, from discovery.
     """
-    me, holds, coefficients = part.agent, part.private["holds"], part.private.get("coefficients", {})
+    private = typed_input(part.private)
+    me, holds, coefficients = part.agent, private["holds"], private.get("coefficients", {})
 
     def accepts_supplies(body: Any, src: str) -> bool:
         return _SUPPLIES(body) and {j for j, holder in wanted.items() if holder == src} <= dict(body).keys()

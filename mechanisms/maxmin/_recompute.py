@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._result_fields import ExpectedField
+from vicinal.mechanisms.maxmin.schema import typed_inputs, typed_results, typed_rules
 from vicinal.mechanisms.trading import optimum
 
 if TYPE_CHECKING:
@@ -18,13 +19,13 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     """Yield the expected fields of each agent's result, assuming that all agents state their true needs."""
     game = evidence.loaded.game()
     best, reachable = optimum.best(game, -math.inf), optimum.needs_of(game)
-    needs = {i: sorted(own["needs"]) for i, own in game.private.items() if own["needs"]}
-    for i, result in evidence.results.items():
+    needs = {i: sorted(own["needs"]) for i, own in typed_inputs(game.private).items() if own["needs"]}
+    for i, result in typed_results(evidence.results).items():
         amount = [best[i]] if i in best else []
         yield ExpectedField(i, "allocation", amount)
         reports: dict[str, list[str]] = {}
         if i in needs:
-            reports = needs if game.rules["truth"] == "nash" else {i: sorted(reachable[i])}
+            reports = needs if typed_rules(game.rules)["truth"] == "nash" else {i: sorted(reachable[i])}
         yield ExpectedField(i, "reports", reports)
         # Subtract the rounds in which the agents discover the graph.
         rounds = evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 2

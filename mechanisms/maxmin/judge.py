@@ -5,7 +5,7 @@ its needs.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import (
@@ -13,12 +13,12 @@ from vicinal.interface.checks import (
     EFFICIENCY,
     FEASIBILITY,
     Check,
-    inapplicable,
     measured,
     shown,
     unchecked,
 )
-from vicinal.mechanisms.maxmin.deviations import amounts, reports_of
+from vicinal.mechanisms.maxmin._claims import allocate_from_claims, collect_claims
+from vicinal.mechanisms.maxmin.schema import typed_inputs, typed_results
 from vicinal.mechanisms.trading import optimum
 from vicinal.mechanisms.trading.environment import Bandwidth
 from vicinal.mechanisms.trading.judge import ENDLESS
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from vicinal.interface.game import FinishedRun, Game
-    from vicinal.mechanisms.maxmin.deviations import Reports
+    from vicinal.mechanisms.maxmin._claims import Reports
     from vicinal.runner.judge.result import Result
 
 # The rounding error allowed when checking that the agents' shares of a link fit within its capacity.
@@ -36,7 +36,7 @@ ROUNDING = 1e-12
 _FILLING = 1e-9
 
 
-def judge(run: FinishedRun) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, object]:
     """Compare the agents' allocations with the max-min optimum, separately in each connected component.
 
     Returns:
@@ -53,7 +53,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     gain = overshoot = 0.0
     for part in run.finished_components:
         game = run.game.among(part.agents)
-        results = {i: run.results[i] for i in part.reported}
+        results = {i: typed_results(run.results)[i] for i in part.reported}
         own = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
         aim = optimum.best(game, -math.inf)
         got, best = got | own, best | {i: [aim[i]] for i in own}
@@ -62,7 +62,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
             used = math.fsum(demands[i][link] * x[0] for i, x in own.items() if link in demands.get(i, ()))
             overshoot = max(overshoot, used / supply - 1.0)
         if not part.unheard:
-            gain = max(gain, _gain(game, reports_of(results)))
+            gain = max(gain, _gain(game, collect_claims(results)))
     served = [i for i, (x,) in best.items() if x]
     return {
         "allocation": got,
@@ -92,12 +92,13 @@ def _gain(game: Game, reports: Reports) -> float:
 
     Omitting a needed link is not tried, because the agent's payoff would be 0.
     """
-    before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
+    private = typed_inputs(game.private)
+    before, found, there = allocate_from_claims(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():
-        if not said[i] >= game.private[i]["needs"].keys():
+        if not said[i] >= private[i]["needs"].keys():
             continue  # this agent cannot gain, because it needs a link whose manager has left
-        for link in game.private[i].get("reach", {}).keys() & there:
-            after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
+        for link in private[i].get("reach", {}).keys() & there:
+            after = allocate_from_claims(game, {**reports, i: {**said, i: said[i] | {link}}})
             found = max(found, _difference(game, after[i], before[i]))
     return found
 
@@ -129,10 +130,3 @@ def laws(found: Result) -> Iterator[Check]:
         "largest excess over a supply; only rounding is allowed",
         group=group,
     )
-
-
-def absent() -> Iterator[Check]:
-    """Yield a "not applicable" entry, with its reason, for each check that does not apply to maxmin."""
-    from vicinal.mechanisms.maxmin.mechanism import Maxmin
-
-    yield from (inapplicable(name, why) for name, why in Maxmin.not_applicable.items())

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
-from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES
+from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.mechanism import Mechanism, later
 from vicinal.interface.outcome import OutcomeSpec
@@ -112,3 +112,8 @@ class Maxmin(Mechanism):
                 {"mechanism": self.name, "truth": "dominant", "life": self.plugin_hooks.protocols["rounds"]}
             )
         }
+
+
+def list_inapplicable_checks() -> Iterator[Check]:
+    """Yield a "not applicable" entry, with its reason, for each check that does not apply to maxmin."""
+    yield from (inapplicable(name, why) for name, why in Maxmin.not_applicable.items())

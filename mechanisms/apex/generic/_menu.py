@@ -6,7 +6,7 @@ import math
 import statistics
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 import numpy as np
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Vector
 
+T = TypeVar("T")
 ROUNDING = 1e-9
 
 
@@ -32,7 +33,7 @@ def locate_errors(agent: str, step: str, hint: str = "") -> Iterator[None]:
         raise AgentError(f"agent {agent}, {step}: {type(error).__name__}: {error}{hint}") from error
 
 
-def compare_lengths(inputs: Mapping[str, Any]) -> str:
+def compare_lengths(inputs: Mapping[str, object]) -> str:
     """Return a hint that names an input whose length differs from the most common one, or "" if none does.
 
     Such inputs are not refused, because some problems allow them.
@@ -45,7 +46,7 @@ def compare_lengths(inputs: Mapping[str, Any]) -> str:
     return f"; the input of agent {odd} has {lengths[odd]} entries, and that of agent {other} has {usual}"
 
 
-def read_range(problem: ApexProblem[Any], private: Any) -> tuple[float, float]:
+def read_range(problem: ApexProblem[T], private: T) -> tuple[float, float]:
     """Return the offset and multiplier that map an agent's utility range to [0, 1]. The multiplier is 0 if
     the utility is constant.
     """
@@ -55,24 +56,22 @@ def read_range(problem: ApexProblem[Any], private: Any) -> tuple[float, float]:
     return low, 1.0 / (high - low) if high > low else 0.0
 
 
-class OptimiserMenu:
+class OptimiserMenu(Generic[T]):
     """The outcomes that an agent can buy in each round, and their prices.
 
     Args:
         error: the most by which the optimiser may miss the maximum.
     """
 
-    def __init__(
-        self, problem: ApexProblem[Any], inputs: Mapping[str, Any], agent: str, error: float
-    ) -> None:
+    def __init__(self, problem: ApexProblem[T], inputs: Mapping[str, T], agent: str, error: float) -> None:
         self._problem, self._inputs, self._own, self._error = problem, inputs, inputs[agent], error
         self.index = list(inputs).index(agent)
         self._low, self._factor = read_range(problem, self._own)
         self._factors = np.array([read_range(problem, own)[1] for own in inputs.values()])
         # VCG charges depend on the best outcome without this agent. For each round, cache the objective
         # function without this agent's bid, and its maximum.
-        self._others: list[tuple[ApexObjective[Any], float]] = []
-        self._objectives: list[ApexObjective[Any]] = []
+        self._others: list[tuple[ApexObjective[T], float]] = []
+        self._objectives: list[ApexObjective[T]] = []
         self.outcomes: list[Vector] = []
 
     def decide(self, bids: Sequence[float]) -> Vector:
@@ -145,12 +144,12 @@ class OptimiserMenu:
         outcome = self.buy(round_, bid)
         return self.utility(outcome), self.price(round_, outcome, bid)
 
-    def _with_bid(self, round_: int, bid: float) -> ApexObjective[Any]:
+    def _with_bid(self, round_: int, bid: float) -> ApexObjective[T]:
         weights = self._objectives[round_].weights.copy()
         weights[self.index] = bid * self._factor
         return replace(self._objectives[round_], weights=weights)
 
-    def _optimise(self, objective: ApexObjective[Any]) -> Vector:
+    def _optimise(self, objective: ApexObjective[T]) -> Vector:
         objective.weights.flags.writeable = False
         outcome = np.array(self._problem.optimise(objective), float, ndmin=1)
         outcome.flags.writeable = False

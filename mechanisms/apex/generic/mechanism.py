@@ -167,7 +167,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             bound=bound - utility,
         )
 
-    def _certify(self, agent: str, menu: OptimiserMenu) -> Generator[Say, Heard, tuple[float, float]]:
+    def _certify(self, agent: str, menu: OptimiserMenu[T]) -> Generator[Say, Heard, tuple[float, float]]:
         """Estimate how well the agent could have done by deviating. Return two utilities per round: that of
         the best affordable constant bid found, and an upper bound for any strategy.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -11,12 +11,16 @@ from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.apex.equilibrium import affordable
 from vicinal.mechanisms.apex.placed import AssignmentReplay
 from vicinal.mechanisms.apex.reproduction.theorem5 import polished, residuals
+from vicinal.mechanisms.apex.schema import typed_inputs, typed_rules
 from vicinal.mechanisms.apex.units import UNIT
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.part import AgentConfig
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
+
+    from vicinal.mechanisms.apex.agent import ApexResult
+    from vicinal.node.protocol.numbers import Vector
 
 LIVES = {
     "apex-voting": "voting:voting",
@@ -76,8 +80,12 @@ def cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
 
 
 def play(
-    mechanism: str, scores: Sequence[Sequence[float]], rounds: int, sides: Any = None, **rules: Any
-) -> tuple[dict[str, Any], AssignmentReplay | None]:
+    mechanism: str,
+    scores: Sequence[Sequence[float]],
+    rounds: int,
+    sides: Sequence[Iterable[int]] | None = None,
+    **rules: float,
+) -> tuple[dict[str, ApexResult], AssignmentReplay | None]:
     """Run a mechanism in synchronous rounds on a star graph. Return the agents' results and an
     ``AssignmentReplay`` of their bids, which is None for a vote.
     """
@@ -100,7 +108,9 @@ def play(
     lives = {i: protocol_of(AgentConfig(i, "apex", near[i], near[i], own[i], contract)) for i in names}
     results = dict(lockstep.run(lives, near).results)
     bids = {i: result.bids for i, result in results.items()}
-    return results, AssignmentReplay(contract, own, bids) if mechanism != "apex-voting" else None
+    return results, AssignmentReplay(
+        typed_rules(contract), typed_inputs(own), bids
+    ) if mechanism != "apex-voting" else None
 
 
 def measure(case: ApexCase) -> dict[str, float]:
@@ -121,7 +131,7 @@ def measure(case: ApexCase) -> dict[str, float]:
     return EXAMPLES[case.what]()
 
 
-def _theorem5(scores: Any, rounds: int) -> dict[str, float]:
+def _theorem5(scores: Vector, rounds: int) -> dict[str, float]:
     results, again = play("apex-allocation", scores.tolist(), rounds)
     assert again is not None
     half = rounds // 2

@@ -1,0 +1,94 @@
+"""The keys and types of the rules, private inputs and results of APEX.
+
+The plugin interface passes these as plain dicts. The ``typed_*`` functions narrow them for the type checker,
+without copying or validating them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+
+class ApexStopping(TypedDict):
+    """The stopping settings. Only ``max_rounds`` affects APEX."""
+
+    tolerance: float
+    max_rounds: NotRequired[int]
+
+
+class ApexRules(TypedDict):
+    """The ``[mechanism]`` settings, and ``draw``: the seed for sampling the outcome."""
+
+    mechanism: str
+    life: str
+    rounds: int
+    budget: float
+    cap: float
+    rule: str
+    draw: int
+    stopping: ApexStopping
+    revision: NotRequired[int]
+    lag: NotRequired[int]  # only a vote may omit it
+    start: NotRequired[float]
+    eta: NotRequired[float]
+    beta: NotRequired[float]
+    regulariser: NotRequired[str]
+    max_gain: NotRequired[float]
+
+
+class ApexInput(TypedDict):
+    """An agent's scores. Only ``scores`` and ``alone`` differ between agents."""
+
+    family: NotRequired[str]
+    scores: list[float]
+    names: NotRequired[list[str]]  # of the alternatives or items
+    capacities: NotRequired[list[int]]
+    sides: NotRequired[list[list[str]]]  # the ids on the two sides of a matching
+    alone: NotRequired[float]  # the score for staying unmatched
+    forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
+
+
+class ApexResultData(TypedDict):
+    """An ``ApexResult`` as plain data."""
+
+    allocation: Sequence[float]
+    drawn: int
+    utility: float
+    spent: float
+    budget: float
+    regret: float
+    bound: float
+    best: float
+    certified: int
+    bids: Sequence[int]
+    beta: float
+    mark: str
+    alarm: Sequence[int | str] | None
+    agents: int
+    diameter: int
+    play_rounds: int
+    satisfied: bool
+    tax: float
+
+
+def typed_rules(rules: Mapping[str, object]) -> ApexRules:
+    """Narrow the public rules to their declared type."""
+    return cast("ApexRules", rules)
+
+
+def typed_input(private: Mapping[str, object]) -> ApexInput:
+    """Narrow one agent's private input to its declared type."""
+    return cast("ApexInput", private)
+
+
+def typed_inputs(inputs: Mapping[str, Mapping[str, object]]) -> Mapping[str, ApexInput]:
+    """Narrow all agents' private inputs to their declared type."""
+    return cast("Mapping[str, ApexInput]", inputs)
+
+
+def typed_results(results: Mapping[str, Mapping[str, object]]) -> Mapping[str, ApexResultData]:
+    """Narrow all agents' results to their declared type."""
+    return cast("Mapping[str, ApexResultData]", results)

@@ -1,0 +1,90 @@
+"""The keys and types of the rules, private inputs and results of the clearing mechanism.
+
+The plugin interface passes these as plain dicts. The ``typed_*`` functions narrow them for the type checker,
+without copying or validating them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+
+class ClearingStopping(TypedDict):
+    """When the price search stops."""
+
+    tolerance: float
+    max_rounds: NotRequired[int]
+
+
+class ClearingRules(TypedDict):
+    """The settings that all agents know."""
+
+    mechanism: str
+    life: str
+    periods: int
+    limits: dict[str, dict[str, float | list[float]]]  # name -> "upper", "lower" or "equal" -> bound
+    prices: NotRequired[str]
+    stopping: ClearingStopping
+
+
+class DeviceData(TypedDict):
+    """The keys of a device that are read outside its builder. ``ConvexDevice`` lists all keys."""
+
+    device: str
+    power: NotRequired[float | list[float]]
+    efficiency: NotRequired[float]
+    q: NotRequired[list[float]]
+    b: NotRequired[list[float]]
+    h: NotRequired[list[float]]
+    second_order: NotRequired[list[int]]
+    exponential: NotRequired[int]
+
+
+class ClearingInput(TypedDict):
+    """An agent's device, its coefficient in each shared limit, and the price search (``rule``)."""
+
+    device: DeviceData
+    coefficients: dict[str, float]
+    periods: int
+    hours: float
+    tariff: float | list[float]
+    rule: str
+
+
+class ClearingResultData(TypedDict):
+    """A ``ClearingResult`` as plain data."""
+
+    status: str
+    allocation: Sequence[float]
+    variables: Sequence[float]
+    price: Sequence[float]
+    tax: float
+    steps: int
+    satisfied: bool
+    stalled: str | None
+    agents: int
+    diameter: int
+    play_rounds: int
+
+
+def typed_rules(rules: Mapping[str, object]) -> ClearingRules:
+    """Narrow the public rules to their declared type."""
+    return cast("ClearingRules", rules)
+
+
+def typed_input(private: Mapping[str, object]) -> ClearingInput:
+    """Narrow one agent's private input to its declared type."""
+    return cast("ClearingInput", private)
+
+
+def typed_inputs(inputs: Mapping[str, Mapping[str, object]]) -> Mapping[str, ClearingInput]:
+    """Narrow all agents' private inputs to their declared type."""
+    return cast("Mapping[str, ClearingInput]", inputs)
+
+
+def typed_results(results: Mapping[str, Mapping[str, object]]) -> Mapping[str, ClearingResultData]:
+    """Narrow all agents' results to their declared type."""
+    return cast("Mapping[str, ClearingResultData]", results)
