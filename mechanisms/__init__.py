@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from vicinal.interface._chart import PeriodChart
     from vicinal.interface._comparison import relative, relative_difference
     from vicinal.interface.checks import (
         CONTRACTION,
@@ -30,8 +31,15 @@ if TYPE_CHECKING:
     from vicinal.interface.footprint import Footprint, ProblemSize
     from vicinal.interface.game import Amounts, FinishedRun, Game, Precheck, Workload
     from vicinal.interface.legend import Legend, Link, Quantity
-    from vicinal.interface.mechanism import Mechanism
-    from vicinal.interface.outcome import AgentResult, Allocation, Column, OutcomeSpec, OutcomeTable
+    from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees
+    from vicinal.interface.outcome import (
+        AgentResult,
+        Allocation,
+        Column,
+        ColumnLayout,
+        OutcomeSpec,
+        OutcomeTable,
+    )
     from vicinal.interface.section import Section
     from vicinal.interface.strategies import STRATEGIES, Lie, Strategy, StrategyContext
     from vicinal.mechanisms.apex.generic.budgeting import Budgeting
@@ -41,6 +49,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.testing import check_scenario
     from vicinal.node.consensus.survey import survey
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say, shapes, together
+    from vicinal.node.protocol.block import vectorised
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
@@ -65,6 +74,7 @@ __all__ = [
     "Budgeting",
     "Check",
     "Column",
+    "ColumnLayout",
     "Component",
     "DeviationModel",
     "DirectMechanism",
@@ -81,9 +91,11 @@ __all__ = [
     "Mechanism",
     "OutcomeSpec",
     "OutcomeTable",
+    "PeriodChart",
     "Precheck",
     "ProblemSize",
     "Protocol",
+    "ProtocolGuarantees",
     "Quantity",
     "RecordedRun",
     "Result",
@@ -105,6 +117,7 @@ __all__ = [
     "survey",
     "together",
     "unchecked",
+    "vectorised",
 ]
 
 # The names that this package exports, keyed by the module from which they are imported on first use.
@@ -131,8 +144,17 @@ _EXPORTS = {
     "interface.footprint": ("Footprint", "ProblemSize"),
     "interface.game": ("Amounts", "FinishedRun", "Game", "Precheck", "Workload"),
     "interface.legend": ("Legend", "Link", "Quantity"),
-    "interface.mechanism": ("Mechanism",),
-    "interface.outcome": ("AgentResult", "Allocation", "Column", "OutcomeSpec", "OutcomeTable"),
+    "interface.mechanism": ("Mechanism", "ProtocolGuarantees"),
+    "interface._chart": ("PeriodChart",),
+    "node.protocol.block": ("vectorised",),
+    "interface.outcome": (
+        "AgentResult",
+        "Allocation",
+        "Column",
+        "ColumnLayout",
+        "OutcomeSpec",
+        "OutcomeTable",
+    ),
     "interface.section": ("Section",),
     "interface.strategies": ("STRATEGIES", "Lie", "Strategy", "StrategyContext"),
     "mechanisms.apex.generic.budgeting": ("Budgeting",),

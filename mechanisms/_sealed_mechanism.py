@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.interface.direct import DirectMechanism, _instantiate
 from vicinal.interface.errors import invalid
+from vicinal.interface.mechanism import ProtocolGuarantees
 from vicinal.node.consensus.sealed import drawn_secret, sealed
 from vicinal.node.protocol.errors import AgentError
 
@@ -27,10 +28,7 @@ class SealedMechanism(DirectMechanism[T]):
     secret for making these commitments.
     """
 
-    @property
-    def _bundled(self) -> bool:
-        """False, so that ``vicinal check`` treats this mechanism as user-defined and replays its protocol."""
-        return False
+    protocol_guarantees = ProtocolGuarantees(standard_counts=True)
 
     def _validate(self, values: Mapping[str, T]) -> None:
         """Raise ``Invalid`` if the parameters or the agents' inputs cannot be used."""

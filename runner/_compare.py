@@ -85,7 +85,9 @@ def compare(
         base, problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
     accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
     informed = [
-        found for found in accepted.values() if not (translate and found.environment._ignores_utilities)
+        found
+        for found in accepted.values()
+        if not (translate and found.environment.allocates_without_utilities)
     ]
     if not informed:
         relevant = [label for label in entries if not translate or _reads_utilities(entries[label])]
@@ -100,7 +102,7 @@ def compare(
     rows: dict[str, dict[str, Any]] = {label: {"reason": found} for label, found in problems.items()}
     with tempfile.TemporaryDirectory() as scratch, count_runs(len(accepted), progress=progress) as advance:
         for label, loaded in accepted.items():
-            valued = (base or informed[0]) if loaded.environment._ignores_utilities else loaded
+            valued = (base or informed[0]) if loaded.environment.allocates_without_utilities else loaded
             run_dir = Path(out or scratch) / _folder_name(label)
             rows[label] = _run_one(label, loaded, valued, run_dir, lockstep=lockstep)
             advance(label)
@@ -153,7 +155,7 @@ def _environment_of(entry: Any) -> Environment:
 
 def _reads_utilities(entry: Any) -> bool:
     kind = _environment_of(entry)
-    return kind._sharing_keys is not None and not kind._ignores_utilities
+    return kind.capacity_sharing_settings is not None and not kind.allocates_without_utilities
 
 
 def _is_scenario(source: Any) -> bool:
@@ -185,10 +187,10 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
     If the mechanism cannot solve that problem, return a message with the reason instead.
     """
     kind = _environment_of(entry)
-    if kind._sharing_keys is None:
+    if kind.capacity_sharing_settings is None:
         return f'solves another kind of problem (environment.kind = "{kind.kind}")'
-    arguments = {**given, "environment": {"kind": kind.kind, **kind._sharing_keys}}
-    if kind._ignores_utilities:
+    arguments = {**given, "environment": {"kind": kind.kind, **kind.capacity_sharing_settings}}
+    if kind.allocates_without_utilities:
         del arguments["utilities"]
     return _load(source, mechanism=entry, **arguments)
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker._memory import OVERRIDE, format_size
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface import plugins
+from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.footprint import Footprint
 from vicinal.runner.errors import UserError
@@ -115,10 +116,7 @@ def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Exe
 def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
     """Estimate a mechanism's memory use and message sizes. By default, use the scenario's mechanism."""
     mechanism = mechanism or plugins.family(spec.mechanism.name)
-    # A user's subclass of a built-in mechanism may replace the protocol. The memory estimate that it inherits
-    # may then be wrong, so do not use it.
-    inherited = mechanism._bundled and _sizes.is_bundled(mechanism.estimate_footprint)
-    if inherited and not _sizes.is_bundled(type(mechanism)):
+    if is_outdated(mechanism, "estimate_footprint", PROTOCOL_MEMBERS):
         return Footprint()
     return mechanism.estimate_footprint(spec, size)
 

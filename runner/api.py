@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._memory import is_out_of_memory, release_frames
 from vicinal.broker.transport import parse_url
+from vicinal.interface._overrides import is_outdated
 from vicinal.interface.nearest import did_you_mean
 from vicinal.node.protocol._user_code import locate
 from vicinal.node.utilities import UtilityError
@@ -349,9 +350,10 @@ def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.
     """Merge the chunk files that hold a finished run's measurements. Return the measurements that are
     needed to evaluate the run.
     """
-    # If the mechanism's evaluation method (``judge``) is user code, load the measurements of every stored
-    # round, because that code may need any of them.
-    whole = not loaded.family.judge.__module__.startswith("vicinal.")
+    mechanism = loaded.family
+    whole = not mechanism.judge_accepts_sampled_record or is_outdated(
+        mechanism, "judge_accepts_sampled_record", ("judge",)
+    )
     try:
         parquet.merge(run_dir, thin=loaded._thins_record)
         thinned = loaded._thins_record

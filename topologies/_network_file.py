@@ -176,7 +176,7 @@ def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, poo
     except (AttributeError, KeyError, TypeError):
         Scenario.model_validate(data)  # reports the malformed table or the unknown name
         raise
-    name = mechanism._standing_adapter or environment._standing_adapter
+    name = mechanism.standing_adapter_path or environment.standing_adapter_path
     kind: type[StandingAdapter] = resolve(name) if name else CustomAdapter
     for key in kind.private_keys:
         if key in section:

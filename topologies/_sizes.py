@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker._memory import OVERRIDE, MemoryLimit, find_limits, format_size
 from vicinal.interface import plugins
+from vicinal.interface._overrides import is_outdated
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.footprint import ProblemSize
 from vicinal.topologies.generators import GraphGenerator
@@ -65,10 +66,8 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     else:
         size = spec.topology._count() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
     environment = plugins.environment(spec.environment.kind)
-    # Use only the size estimates of built-in environments. A user's subclass may inherit an estimate that is
-    # wrong for it.
-    if is_bundled(type(environment)):
-        size = environment._count(spec, size)
+    if not is_outdated(environment, "estimate_problem_size", ("graph", "build")):
+        size = environment.estimate_problem_size(spec, size)
     needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
     if (screen := _screen.get()[0]) is not None:
         screen(spec, size, needed)
@@ -87,11 +86,6 @@ def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, Privat
     screen, again = _screen.get()
     if screen is not None and again:
         screen(spec, measure_size(graph, private), 0)
-
-
-def is_bundled(definition: object) -> bool:
-    """Return whether a class or function is defined in vicinal."""
-    return definition.__module__.startswith("vicinal.")
 
 
 def lower_estimate(estimate: int) -> int:

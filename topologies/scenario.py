@@ -19,6 +19,7 @@ from vicinal.interface._members_share import MEMBERS_SHARE
 from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, shown
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
+from vicinal.interface.registry import select_protocol
 from vicinal.topologies import _sizes, custom, faults, membership
 from vicinal.topologies._bundle import Bundle, collect
 from vicinal.topologies._scenario_inputs import describe_default_draw, insert_table
@@ -177,7 +178,8 @@ class LoadedScenario:
 
     def contract(self) -> dict[str, Any]:
         """Return the public rules that every agent receives, as JSON data."""
-        rules = self.family.rules(self.spec)
+        mechanism, mode = self.family, self.spec.synchrony.mode
+        rules = select_protocol(mechanism.rules(self.spec), mechanism.protocols[mode], free=mode == "free")
         if self.spec.recovery.capacity != "members":
             return rules
         return {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.interface.outcome import _ColumnLayout
+from vicinal.interface.outcome import ColumnLayout
 from vicinal.mechanisms.apex._scaling import is_revised
 from vicinal.mechanisms.apex.schema import typed_inputs, typed_rules
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
 
 
-def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
+def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[ColumnLayout]:
     """Return the columns of the outcome table: what each agent got, the lottery that this was drawn from, the
     agent's utility and the tokens that it spent.
     """
@@ -28,14 +28,14 @@ def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_Colum
         # list holds only the agents in the same connected component of the network.
         if not is_revised(rules):
             partners |= {i: [j for j in partners[i] if j in part] for part in components for i in part}
-        drawn = _ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
+        drawn = ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
     elif rules["mechanism"] == "apex-voting":
-        drawn = _ColumnLayout("winner", "drawn", "winner", list(first["names"]))
+        drawn = ColumnLayout("winner", "drawn", "winner", list(first["names"]))
     else:
-        drawn = _ColumnLayout("item", "drawn", "choice", list(first.get("names", ())))
+        drawn = ColumnLayout("item", "drawn", "choice", list(first.get("names", ())))
     return [
         drawn,
         replace(drawn, name="chance", key="allocation", kind="lottery"),
-        _ColumnLayout("utility", "utilities"),
-        _ColumnLayout("tokens_spent", "spent"),
+        ColumnLayout("utility", "utilities"),
+        ColumnLayout("tokens_spent", "spent"),
     ]

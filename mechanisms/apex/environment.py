@@ -36,12 +36,12 @@ class Alternatives(Environment):
     """An environment in which the group chooses one alternative for all agents."""
 
     kind = "alternatives"
-    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_alternatives")
     agent_table = "environment.scores"
     section: ClassVar[type[Section]] = sections.AlternativesEnvironment
     mechanism = "apex-voting"
-    _count = later("vicinal.mechanisms.apex._footprint:count_alternatives")
+    estimate_problem_size = later("vicinal.mechanisms.apex._footprint:count_alternatives")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's scores: sampled, given in the scenario, or read from a file."""
@@ -185,7 +185,7 @@ class Items(Environment):
     """An environment in which every agent gets one item."""
 
     kind = "items"
-    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
     shared = later("vicinal.mechanisms.apex._named_scores:name_capacities")
     capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
@@ -255,7 +255,7 @@ class Partners(Environment):
     """An environment in which agents on two sides are matched in pairs."""
 
     kind = "partners"
-    _standing_adapter = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_partners")
     agent_table = "environment.scores"
     section: ClassVar[type[Section]] = sections.PartnersEnvironment

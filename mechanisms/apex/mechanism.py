@@ -10,7 +10,7 @@ from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY,
 from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.apex import sections
@@ -51,12 +51,17 @@ class ApexMechanism(Mechanism):
     outcome = OutcomeSpec(
         payment=None,
         extra=(Column("drawn"), Column("spent")),
-        _layout="vicinal.mechanisms.apex._outcome:list_columns",
+        table_layout="vicinal.mechanisms.apex._outcome:list_columns",
+    )
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
     )
     again: ClassVar[str]
     stop_text: ClassVar[str] = "completed all rounds"
     outcome_keys = Mechanism.outcome_keys | {
         "drawn_names",
+        "utilities",
         "regrets",
         "bounds",
         "regret",
@@ -191,6 +196,7 @@ class Voting(ApexMechanism):
     name = "apex-voting"
     environments = ("alternatives",)
     section: ClassVar[type[Section]] = sections.VotingMechanism
+    protocol_guarantees = ApexMechanism.protocol_guarantees
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.voting:voting"}
     again = "vicinal.mechanisms.apex.votes:VotingReplay"
     deviations = ApexDeviations("vicinal.mechanisms.apex.voting:voting", again)
@@ -235,6 +241,7 @@ class ItemAllocation(ApexMechanism):
     name = "apex-allocation"
     environments = ("items",)
     section: ClassVar[type[Section]] = sections.AllocationMechanism
+    protocol_guarantees = ApexMechanism.protocol_guarantees
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.places:placing"}
     again = "vicinal.mechanisms.apex.placed:placed"
     deviations = ApexDeviations("vicinal.mechanisms.apex.places:placing", again)

@@ -243,11 +243,11 @@ class PrivateValues(Environment):
     """An environment in which each agent holds one or more private numbers."""
 
     kind = "consensus"
-    _standing_adapter = "vicinal.mechanisms.consensus._standing:ValuesAdapter"
+    standing_adapter_path = "vicinal.mechanisms.consensus._standing:ValuesAdapter"
     agent_table = "environment.values"
     section: ClassVar[type[Section]] = ConsensusEnvironment
     mechanism = "consensus"
-    _count = later("vicinal.mechanisms.consensus._footprint:count")
+    estimate_problem_size = later("vicinal.mechanisms.consensus._footprint:count")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's values, either sampled or as listed in the scenario."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.checks import CONTRACTION, DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.consensus import environment
@@ -34,15 +34,15 @@ class Consensus(Mechanism):
     """A mechanism that computes a minimum, maximum, sum or mean by messages between neighbours."""
 
     outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)
     name = "consensus"
     environments = ("consensus",)
     says = "the sender's current estimate, or the values that it has collected"
     section: ClassVar[type[Section]] = ConsensusMechanism
-    # The import paths are empty because ``vicinal.interface.registry`` finds these protocols by the
-    # mechanism's name.
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "",
-        "free": "",
+        "rounds": "vicinal.mechanisms.consensus.agent:consensus",
+        "free": "vicinal.mechanisms.consensus.agent:consensus_freely",
     }
     agreed = ("primitive", "rounds")
     not_applicable: ClassVar[Mapping[str, str]] = {

@@ -34,11 +34,11 @@ class Convex(Environment):
     """Agents that schedule devices over several periods, at the least total cost."""
 
     kind = "convex"
-    _standing_adapter = "vicinal.mechanisms.convex._standing:HorizonAdapter"
+    standing_adapter_path = "vicinal.mechanisms.convex._standing:HorizonAdapter"
     section: ClassVar[type[Section]] = ConvexEnvironment
     mechanism = "clearing"
     agent_table = "environment.agents"
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the environment keys that make each named capacity an upper limit on the agents'

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
 from vicinal.interface.errors import invalid, shown
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.convex.deviations import ClearingDeviations
 from vicinal.mechanisms.convex.sections import ClearingMechanism
@@ -35,11 +35,16 @@ class Clearing(Mechanism):
     name = "clearing"
     environments = ("convex",)
     section: ClassVar[type[Section]] = ClearingMechanism
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.convex.agent:clearing"}
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     agreed = ("play_rounds", "steps")
     diagnostics = frozenset({"steps"})
     outcome_keys = Mechanism.outcome_keys | {
+        "prices",
         "status",
         "cost",
         "costs",
@@ -99,7 +104,7 @@ class Clearing(Mechanism):
     judge = later("vicinal.mechanisms.convex.judge:judge")
     checks = later("vicinal.mechanisms.convex.judge:list_checks")
     verify = later("vicinal.mechanisms.convex.judge:verify")
-    _charts = later("vicinal.mechanisms.convex._charts:list_charts")
+    list_period_charts = later("vicinal.mechanisms.convex._charts:list_charts")
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return random problems for ``vicinal simulate``, or none if the solver's packages are missing."""

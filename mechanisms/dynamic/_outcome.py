@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.interface.outcome import _ColumnLayout
+from vicinal.interface.outcome import ColumnLayout
 from vicinal.mechanisms.dynamic.schema import dynamic_rules
 
 if TYPE_CHECKING:
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
 
 
-def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
+def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[ColumnLayout]:
     """Return the outcome table's columns: each player's action in every stage, and its discounted payoff."""
     rules = dynamic_rules(game)["game"]
     if rules["kind"] == "contribution":
-        actions = _ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])
+        actions = ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])
     else:
         names = {i: list(player["actions"]) for i, player in rules["agents"].items()}
-        actions = _ColumnLayout("action", "actions_of", "actions", own_names=names)
-    return [actions, _ColumnLayout("payoff", "payoffs", "private")]
+        actions = ColumnLayout("action", "actions_of", "actions", own_names=names)
+    return [actions, ColumnLayout("payoff", "payoffs", "private")]

@@ -38,7 +38,7 @@ class ExplicitGame(Environment):
     """A game given by each player's types, actions, rewards and type transitions."""
 
     kind = "typed-game"
-    _standing_adapter = "vicinal.mechanisms.dynamic._standing:GameAdapter"
+    standing_adapter_path = "vicinal.mechanisms.dynamic._standing:GameAdapter"
     agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = TypedEnvironment

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, cast
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.dynamic.book import MOST_BYTES
 from vicinal.mechanisms.dynamic.deviations import DynamicGameDeviations
@@ -18,13 +18,15 @@ from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
 from vicinal.mechanisms.dynamic.terms import doubtful, playing
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     import networkx as nx
 
+    from vicinal.interface.checks import Check
     from vicinal.interface.game import Game, Rules
     from vicinal.interface.section import Section
     from vicinal.mechanisms.dynamic.schema import DynamicGameRules
+    from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
@@ -45,8 +47,13 @@ class DynamicGame(Mechanism):
     outcome = OutcomeSpec(
         allocation=Column("allocation", "actions_of"),
         payment=None,
-        _layout="vicinal.mechanisms.dynamic._outcome:list_columns",
+        table_layout="vicinal.mechanisms.dynamic._outcome:list_columns",
     )
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
+    outcome_keys = Mechanism.outcome_keys | {"actions_of", "believed", "payoffs"}
     name = "dynamic-game"
     environments = ("contribution", "typed-game")
     section: ClassVar[type[Section]] = DynamicMechanism
@@ -135,6 +142,10 @@ class DynamicGame(Mechanism):
 
     judge = later("vicinal.mechanisms.dynamic.judge:judge")
     checks = later("vicinal.mechanisms.dynamic.judge:laws")
+
+    def verify(self, evidence: RecordedRun) -> Iterable[Check]:
+        """Judge the run again. The judge itself recomputes every agent's result."""
+        return self.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: the public beliefs and each player's actions."""

@@ -34,12 +34,12 @@ class Types(Environment):
     """An environment with one divisible good and a private type for each agent."""
 
     kind = "types"
-    _standing_adapter = "vicinal.mechanisms.fair._standing:TypesAdapter"
+    standing_adapter_path = "vicinal.mechanisms.fair._standing:TypesAdapter"
     agent_table = "environment.values"
     section: ClassVar[type[Section]] = TypesEnvironment
     mechanism = "fair"
     capacity_rule = "capacity"
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
     match_names = later("vicinal.mechanisms.fair._from_utilities:match_types")
 
     def why_indivisible(self, game: Game) -> str | None:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.fair import alone, environment, sections
 from vicinal.mechanisms.fair.deviations import FairSharingDeviations
@@ -30,6 +30,10 @@ class FairSharingMechanism(Mechanism):
     """Base class of the mechanisms that share one good among agents with private types."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
     environments = ("types",)
     agreed = ("counts", "play_rounds")
     protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING}
@@ -178,6 +182,7 @@ class PeakPrice(FairSharingMechanism):
 
     name = "peak-price"
     section: ClassVar[type[Section]] = sections.PeakPriceMechanism
+    protocol_guarantees = FairSharingMechanism.protocol_guarantees
     protocols: ClassVar[Mapping[str, str]] = {"rounds": BUYING}
     deviations = FairSharingDeviations(BUYING)
     says = ""

@@ -37,16 +37,16 @@ class PrivateGoodsEnvironment(Environment):
     """Divisible goods with fixed capacities that are allocated among the agents."""
 
     kind = "private-goods"
-    _standing_adapter = "vicinal.mechanisms.goods._standing:GoodsAdapter"
+    standing_adapter_path = "vicinal.mechanisms.goods._standing:GoodsAdapter"
     section: ClassVar[type[Section]] = sections.PrivateGoodsSection
     mechanism = "private-goods"
     takes_utilities = True
     agent_table = "utilities.agents"
     capacity_rule = "capacities"
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {"floor": 0.0, "at_most": True}
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {"floor": 0.0, "at_most": True}
     capacity_use = later("vicinal.mechanisms.goods._partitions:capacity_use")
     why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
-    _count = later("vicinal.mechanisms.goods._footprint:count")
+    estimate_problem_size = later("vicinal.mechanisms.goods._footprint:count")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's utility description, including its bounds."""
@@ -69,7 +69,7 @@ class PrivateGoodsEnvironment(Environment):
         named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
         return {**super().shared(capacities, agents), **({"names": names} if named else {})}
 
-    def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
+    def name_outcome_entries(self, spec: Scenario) -> dict[str, list[str]]:
         names = getattr(spec.environment, "names", None)
         return {"good": list(names)} if names else {}
 
@@ -124,6 +124,6 @@ class PublicGoodsEnvironment(PrivateGoodsEnvironment):
     """A public good with one or more features, whose level is the same for all agents."""
 
     kind = "public-goods"
-    _sharing_keys = None
+    capacity_sharing_settings = None
     section = sections.PublicGoodsSection
     mechanism = "public-goods"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.goods import _settings, sections
 from vicinal.mechanisms.goods.deviations import GoodsDeviations
@@ -57,14 +57,16 @@ class GoodsMechanism(Mechanism):
     """Base class of the private-goods, public-goods and summary mechanisms."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
     diagnostics = frozenset({"residual", "play_rounds", "stopped"})
     takes_learning = True
-    # The import paths are empty because ``vicinal.interface.registry`` finds these protocols by the
-    # mechanism's name.
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "",
-        "free": "",
+        "rounds": "vicinal.mechanisms.goods.agent:allocate",
+        "free": "vicinal.mechanisms.goods.free_play:allocate_freely",
     }
 
     def check(self, spec: Scenario) -> None:
@@ -159,6 +161,7 @@ class PrivateGoodsMechanism(GoodsMechanism):
     name = "private-goods"
     environments = ("private-goods",)
     section: ClassVar[type[Section]] = sections.GoodsMechanismSection
+    protocol_guarantees = GoodsMechanism.protocol_guarantees
     deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:allocating")
     says = "its sender's demand, and damped copies of all other demands that have reached it"
     estimate_footprint = later("vicinal.mechanisms.goods._footprint:estimate_tables")

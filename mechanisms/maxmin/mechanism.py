@@ -8,7 +8,7 @@ from pydantic import Field
 
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.errors import Invalid, Problem
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.section import Section
 from vicinal.mechanisms._result_fields import compare_fields
@@ -43,6 +43,8 @@ class Maxmin(Mechanism):
     """A mechanism that gives every agent the same bandwidth: the smallest capacity per user of any link."""
 
     outcome = OutcomeSpec(payment=None)
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)
     name = "maxmin"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = MaxminMechanism

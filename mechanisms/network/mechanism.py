@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.checks import CONTRACTION, NASH
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.network.deviations import NetworkDeviations
 from vicinal.mechanisms.network.environment import rules as scenario
@@ -28,12 +28,15 @@ class Unicast(Mechanism):
     """The unicast mechanism, which is also the base class of the other two network mechanisms."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
+    outcome_keys = Mechanism.outcome_keys | {"quoted_prices", "used"}
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism
-    # The import path can be empty here, because ``interface.registry`` finds the protocol by the mechanism's
-    # name.
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.network.agent.protocol:network"}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
     # An agent may leave only by announcing it. An agent that merely stops responding may still be using its

@@ -43,12 +43,12 @@ class TwoSidedMarket(Environment):
     """
 
     kind = "two-sided-market"
-    _standing_adapter = "vicinal.mechanisms.proportional._standing:MarketAdapter"
+    standing_adapter_path = "vicinal.mechanisms.proportional._standing:MarketAdapter"
     agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = MarketSection
     mechanism = "proportional"
-    _count = later("vicinal.mechanisms.proportional._footprint:count")
+    estimate_problem_size = later("vicinal.mechanisms.proportional._footprint:count")
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
         """Return the communication graph for the setting ``links = "hub"``, or None for other topologies. The

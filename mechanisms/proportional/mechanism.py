@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.proportional.deviations import MarketDeviations
 from vicinal.mechanisms.proportional.sections import GossipSection, MechanismSection
@@ -30,6 +30,11 @@ class Proportional(Mechanism):
     """A market that allocates a good in proportion to bids. One agent, the resource agent, sums the bids."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
+    outcome_keys = Mechanism.outcome_keys | {"price", "payoffs"}
     name = "proportional"
     environments = ("two-sided-market",)
     section: ClassVar[type[Section]] = MechanismSection
@@ -161,6 +166,8 @@ class Gossip(Proportional):
     section = GossipSection
     says = "the sender's contribution to the distributed sum of all bids"
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
+    protocol_guarantees = Proportional.protocol_guarantees
+    estimate_footprint = Proportional.estimate_footprint
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Raise Invalid unless the graph is undirected and contains only consumers and suppliers."""

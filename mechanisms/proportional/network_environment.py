@@ -46,7 +46,7 @@ class TwoSidedNetwork(Environment):
     """
 
     kind = "two-sided-network"
-    _standing_adapter = "vicinal.mechanisms.proportional._standing:NetworkMarketAdapter"
+    standing_adapter_path = "vicinal.mechanisms.proportional._standing:NetworkMarketAdapter"
     agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = NetworkSection

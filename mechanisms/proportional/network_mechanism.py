@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.proportional.mechanism import refuse_capacities, safeguards, upgrade_result
 from vicinal.mechanisms.proportional.network_deviations import NetworkMarketDeviations
@@ -30,6 +30,11 @@ class ProportionalNetwork(Mechanism):
     """A market with one price per edge, in which consumers bid on all edges of their routes."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
+    outcome_keys = Mechanism.outcome_keys | {"prices", "payoffs"}
     name = "proportional-network"
     environments = ("two-sided-network",)
     section: ClassVar[type[Section]] = NetworkMechanismSection

@@ -71,6 +71,11 @@ class TreeSummary(GoodsMechanism):
     name = "summary"
     environments = ("private-goods", "public-goods")
     section: ClassVar[type[Section]] = SummaryMechanism
+    protocol_guarantees = GoodsMechanism.protocol_guarantees
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.summary.agent:scalable",
+        "free": "vicinal.mechanisms.summary.agent:scalable_freely",
+    }
     deviations = GoodsDeviations("vicinal.mechanisms.summary.strategies:scaling")
     _prepare = later("vicinal.mechanisms.summary.agent:prepare")
     _rebuild = later("vicinal.mechanisms.summary._checking:rebuild_contracts")

@@ -197,13 +197,13 @@ class Bandwidth(Environment):
     """
 
     kind = "bandwidth"
-    _standing_adapter = "vicinal.mechanisms.trading._standing:NeedsAdapter"
+    standing_adapter_path = "vicinal.mechanisms.trading._standing:NeedsAdapter"
     agent_table = "environment.needs"
     all_want = False
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
-    _ignores_utilities = True
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
+    allocates_without_utilities = True
     section: ClassVar[type[Section]] = BandwidthSection
-    _count = later("vicinal.mechanisms.trading._footprint:count")
+    estimate_problem_size = later("vicinal.mechanisms.trading._footprint:count")
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """Return an [environment] section with one link per entry of ``capacities``. Every agent needs

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.trading.deviations import TradingPostDeviations
@@ -41,6 +41,11 @@ class TradingPost(Mechanism):
     """A mechanism that shares each link in proportion to bids of artificial money."""
 
     outcome = OutcomeSpec(payment=None)
+    judge_accepts_sampled_record = True
+    protocol_guarantees = ProtocolGuarantees(
+        deterministic=True, standard_counts=True, records_measurements=True
+    )
+    outcome_keys = Mechanism.outcome_keys | {"bids", "prices", "used"}
     name = "trading-post"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = TradingMechanism

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node.protocol._validation import as_received, find_rejection, show
 from vicinal.node.protocol.errors import AgentError, Misaligned
@@ -192,3 +192,31 @@ def _validate(
             body = _transmit(say, told, j, round_)
             if reason := find_rejection(say, receiver, round_, j, body, direct=True):
                 raise AgentError(reason)
+
+
+_Protocol = TypeVar("_Protocol", bound="Callable[..., object]")
+
+
+def vectorised(module: str) -> Callable[[_Protocol], _Protocol]:
+    """Declare the module that runs many agents of the decorated protocol at once, with identical results.
+
+    The module is imported on demand, and defines these functions:
+
+    - ``fits(config)``: whether it supports an agent's configuration.
+    - ``block(configs)``: a ``Block`` that runs the agents.
+    - ``longest(config, agents)``: an upper bound on the bytes that one agent sends per round, or None.
+    - ``longest_shared(configs)``, optional: the bytes per round that their process sends in addition.
+    """
+
+    def declare(protocol: _Protocol) -> _Protocol:
+        vars(protocol)["_vectorised"] = protocol, module
+        return protocol
+
+    return declare
+
+
+def find_vectorised_module(protocol: object) -> str | None:
+    """Return the name of the module that ``vectorised`` declared for a protocol, or None."""
+    decorated, module = getattr(protocol, "_vectorised", (None, None))
+    # ``functools.wraps`` copies the attribute to a wrapper, which may behave differently.
+    return module if decorated is protocol else None

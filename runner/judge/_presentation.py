@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface.outcome import NamedColumn, OutcomeTable, _ColumnLayout
+from vicinal.interface.outcome import ColumnLayout, NamedColumn, OutcomeTable
 from vicinal.node.protocol.imports import resolve
 
 if TYPE_CHECKING:
@@ -58,9 +58,9 @@ def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[st
     ``outcome`` holds the columns that the mechanism declares, and ``goods`` the names of the goods.
     """
     layout = [
-        _ColumnLayout(column.name, column.key, "payment")
+        ColumnLayout(column.name, column.key, "payment")
         if column is outcome.payment
-        else _ColumnLayout(
+        else ColumnLayout(
             column.name,
             column.key,
             names=list(goods) if column is outcome.allocation or column.name == "price" else [],
@@ -86,10 +86,10 @@ def describe_outcome(
     game = loaded.game()
     legend = loaded.environment.legend(game)
     names = {each: list(entries) for each, entries in legend.names.items()}
-    names |= loaded.environment._name_entries(loaded.spec)
+    names |= loaded.environment.name_outcome_entries(loaded.spec)
     found = describe_columns(outcome, next(iter(names.values()), ()))
-    if outcome._layout:
-        layout = resolve(outcome._layout)(game, [part.agents for part in parts])
+    if outcome.table_layout:
+        layout = resolve(outcome.table_layout)(game, [part.agents for part in parts])
         found["layout"] = [asdict(column) for column in layout]
         goods: list[str] = next((column.names for column in layout if column.kind == "amounts"), [])
         if goods and not names:
@@ -132,7 +132,7 @@ def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> Outcom
     agents = sorted({agent for values in declared.values() for agent in values})
     labels, roles = _distinguish(stored.get("labels", {})), stored.get("roles", {})
     named = [NamedColumn("role", "text", {"": roles})] if any(i in roles for i in agents) else []
-    for layout in (_ColumnLayout(**column) for column in stored["layout"]):
+    for layout in (ColumnLayout(**column) for column in stored["layout"]):
         entries: dict[str, dict[str, Any]] = {}
         for agent, value in sorted((numbers.get(layout.key) or {}).items()):
             for entry, cell in _name_entries(layout, agent, value, labels):
@@ -167,7 +167,7 @@ def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:
 
 
 def _name_entries(
-    layout: _ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
+    layout: ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
 ) -> Iterator[tuple[str, Any]]:
     """Split one of an agent's results into table cells, for example an allocation into one cell per good.
 

@@ -40,8 +40,7 @@ def describe(loaded: LoadedScenario) -> dict[str, Any]:
     """Return the entries of ``view.json`` that are known before the run starts, such as rules and labels."""
     family, rules, base = loaded.family, loaded.contract(), loaded.spec.mechanism.name
     if ":" in base:
-        names = plugins.names() if family._bundled else ()
-        base = next((name for name in names if isinstance(family, type(plugins.family(name)))), "")
+        base = plugins.find_registered_base(family) or ""
     view = {
         "format": FORMAT,
         "rules": rules,

@@ -100,11 +100,23 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[
             "seed": loaded.spec.seed,
             "started": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
             "settings": settings,
-            "python": sys.version.split()[0],
-            "platform": platform.platform(),
-            "versions": {name: version(name) for name in _VERSIONS_OF},
+            **describe_build(),
         },
     )
+
+
+def describe_build() -> dict[str, object]:
+    """Return the entries of ``meta.json`` that identify the software and the kind of processor. Results are
+    bit-exact between runs for which they are equal.
+    """
+    import numpy as np
+
+    return {
+        "python": sys.version.split()[0],
+        "platform": platform.platform(),
+        "versions": {name: version(name) for name in _VERSIONS_OF},
+        "simd": np.show_config(mode="dicts").get("SIMD Extensions", {}).get("found", []),
+    }
 
 
 def announce(directory: Path, **content: Any) -> None:

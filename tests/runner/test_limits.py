@@ -113,9 +113,9 @@ def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
         _limits.require(loaded, execution)
 
 
-def test_a_subclass_is_estimated_by_its_own_hook_only():
+def test_a_subclass_with_another_protocol_does_not_inherit_the_estimate():
     class Inheriting(PrivateGoodsMechanism):
-        pass
+        protocols = {"rounds": "mine:protocol"}  # noqa: RUF012
 
     class Overriding(PrivateGoodsMechanism):
         def estimate_footprint(self, spec, size):

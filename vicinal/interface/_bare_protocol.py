@@ -46,6 +46,7 @@ class BareProtocol(Mechanism):
     section = BareProtocolSection
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._bare_agent:run_agent"}
     outcome = _OUTCOME
+    judge_accepts_sampled_record = True
     stop_text = "finished"
     measures: ClassVar[Mapping[str, str]] = {
         "mean": "mean of all numbers that the agents returned",

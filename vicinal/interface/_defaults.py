@@ -17,11 +17,11 @@ from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.plain import plain
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game
-    from vicinal.interface.outcome import OutcomeSpec
+    from vicinal.interface.outcome import Column, OutcomeSpec
     from vicinal.node.protocol import AgentConfig, Protocol
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
@@ -32,15 +32,16 @@ REPLAY = "replay"
 REPLAY_TOLERANCE = 1e-9
 
 
-def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
-    """Collect the outcome's fields, such as allocation and payment, from all agents' results.
+def collect_columns(columns: Iterable[Column], run: FinishedRun) -> dict[str, Any]:
+    """Collect fields of the outcome, such as allocation and payment, from all agents' results.
 
-    The result maps field name -> agent -> value. The additional key ``recorded_names`` lists the measurements
-    recorded during the run.
+    The result maps column key -> agent -> value. A column that some result lacks is left out. The additional
+    key ``recorded_names`` lists the measurements recorded during the run.
     """
     numbers: dict[str, Any] = {
         column.key: {agent: _to_lists(result[column.name]) for agent, result in run.results.items()}
-        for column in outcome.columns
+        for column in columns
+        if all(column.name in result for result in run.results.values())
     }
     return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}
 

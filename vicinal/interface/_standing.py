@@ -2,7 +2,7 @@
 fixed intervals, and each member supplies its own private input, so no file holds all inputs.
 
 An adapter splits the environment in two. The public half comes from the network file, and each owner adds the
-private half. An environment or a mechanism names its adapter in the class attribute ``_standing_adapter``.
+private half. An environment or a mechanism names its adapter in the attribute ``standing_adapter_path``.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from vicinal.interface._standing_bids import RepeatedBid
 from vicinal.interface._utility_spelling import infer_family
 from vicinal.interface.errors import did_you_mean, invalid, key_path, shown
 from vicinal.interface.game import Game
+from vicinal.interface.registry import select_protocol
 from vicinal.node.consensus.sealed import drawn_secret
 
 if TYPE_CHECKING:
@@ -98,7 +99,9 @@ class StandingAdapter:
     @cached_property
     def rules(self) -> Rules:
         """The rules that the mechanism's protocol receives."""
-        return self.mechanism.rules(self.spec)
+        return select_protocol(
+            self.mechanism.rules(self.spec), self.mechanism.protocols["rounds"], free=False
+        )
 
     def describe_terms(self) -> dict[str, Any]:
         """Return the environment's public settings. All members that take part in a decision must agree on

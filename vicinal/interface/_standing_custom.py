@@ -60,7 +60,7 @@ class CustomAdapter(StandingAdapter):
             return dict(values)
         entry = values["value"] if values.keys() == {"value"} else dict(values)
         spec = self.vary({table: dict.fromkeys(self.network.graph, entry)})
-        if self.mechanism.rules(spec) != self.rules:
+        if self.mechanism.rules(spec) != self.mechanism.rules(self.spec):
             raise invalid("mechanism.name", f"its rules depend on {table}", "rules made of public data only")
         return self.build(spec)[member]
 

@@ -34,6 +34,11 @@ class Environment(Plugin):
             None if there is no table of agents.
         all_want: whether that table must list every agent.
         capacity_rule: the key of the rules whose number or list ``recovery.capacity = "members"`` scales.
+        capacity_sharing_settings: for ``vicinal.compare``, the ``[environment]`` settings that make agents
+            divide one capacity into non-negative shares without exceeding it, or None if there are none.
+        allocates_without_utilities: for ``vicinal.compare``, whether the environment's mechanisms allocate
+            without knowing the agents' utility functions.
+        standing_adapter_path: the ``module:Class`` of the ``StandingAdapter`` for standing networks.
     """
 
     kind: ClassVar[str]
@@ -43,17 +48,9 @@ class Environment(Plugin):
     agent_table: ClassVar[str | None] = None
     all_want: ClassVar[bool] = True
     capacity_rule: ClassVar[str | None] = None
-    # Two settings for ``vicinal.compare``.
-    #
-    # ``_sharing_keys`` holds the ``[environment]`` settings that make agents divide one capacity into
-    # non-negative shares, without exceeding it. None means that the environment has no such settings.
-    #
-    # ``_ignores_utilities`` is true if the environment's mechanisms allocate without knowing the agents'
-    # utility functions.
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = None
-    _ignores_utilities: ClassVar[bool] = False
-    # The import path of the ``StandingAdapter`` that runs this environment in standing networks.
-    _standing_adapter: ClassVar[str | None] = None
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = None
+    allocates_without_utilities: ClassVar[bool] = False
+    standing_adapter_path: ClassVar[str | None] = None
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Return the keys and values for ``[environment]`` that make the agents share these capacities."""
@@ -70,10 +67,11 @@ class Environment(Plugin):
         """
         return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
 
-    def _count(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
+    def estimate_problem_size(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
         """Return lower bounds on the problem's size without building the problem. The argument ``size``
         covers only the ``[topology]`` section. Override this method to add the agents, edges and input
-        values that ``graph`` and ``build`` will generate.
+        values that ``graph`` and ``build`` will generate. An inherited estimate is ignored if the subclass
+        overrides either of them.
         """
         return size
 
@@ -157,7 +155,7 @@ class Environment(Plugin):
         """Return a heading and one agent's private input for display by ``vicinal show``."""
         return "[environment]  private", own
 
-    def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
+    def name_outcome_entries(self, spec: Scenario) -> dict[str, list[str]]:
         """Return the scenario's names for the entries of outcome vectors, for display.
 
         This supplies names that the agents never receive. The format is that of ``Legend.names``.

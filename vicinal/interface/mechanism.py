@@ -8,8 +8,10 @@ docs/adding-a-mechanism.md.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.footprint import Footprint
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.plugin_base import Plugin
@@ -58,6 +60,29 @@ def later(place: str) -> Any:
     return method
 
 
+@dataclass(frozen=True, kw_only=True)
+class ProtocolGuarantees:
+    """Properties of a mechanism's protocols that allow stricter checks of its runs.
+
+    Attributes:
+        deterministic: a synchronous run depends only on the agents' configurations. ``vicinal check`` then
+            replays runs of the same build, and compares every field of the results bit for bit.
+        standard_counts: a result's ``diameter`` is at least the graph's, and its ``play_rounds`` is at most
+            the number of rounds that the agent ran.
+        records_measurements: every run records measurements, so a missing record is an error.
+    """
+
+    deterministic: bool = False
+    standard_counts: bool = False
+    records_measurements: bool = False
+
+
+def get_protocol_guarantees(mechanism: Mechanism) -> ProtocolGuarantees:
+    """Return a mechanism's guarantees, or none if it inherits them but may run another protocol."""
+    outdated = is_outdated(mechanism, "protocol_guarantees", PROTOCOL_MEMBERS)
+    return ProtocolGuarantees() if outdated else mechanism.protocol_guarantees
+
+
 class Mechanism(Plugin):
     """Base class for mechanisms. Declare ``protocols`` and ``outcome``, and override only the methods you
     need.
@@ -72,8 +97,14 @@ class Mechanism(Plugin):
         agreed: the result fields that must be equal at all agents of a connected component.
         diagnostics: the result fields that describe the search and not its outcome. ``vicinal check`` must
             recompute all other fields.
-        outcome_keys: further keys of ``judge`` that ``vicinal check`` compares with ``result.json``. Keys
-            that ``judge`` does not return are ignored.
+        outcome_keys: the keys of ``judge`` that ``vicinal check`` compares with ``result.json``, besides the
+            columns of ``outcome``. Keys that ``judge`` does not return are ignored.
+        protocol_guarantees: what ``vicinal check`` may assume about the protocols. A subclass that overrides
+            ``protocols`` or ``rules`` must declare them again.
+        judge_accepts_sampled_record: whether a sample of a long record's rounds is enough for ``judge``,
+            which saves memory. A subclass that overrides ``judge`` must declare it again.
+        standing_adapter_path: the ``module:Class`` of the ``StandingAdapter`` for standing networks. If set,
+            it takes precedence over the environment's adapter.
         takes_learning: whether the scenario may have a ``[learning]`` section.
         leaving: the departures that the remaining agents survive: ``leave`` (permanent and announced) and
             ``silence``.
@@ -90,19 +121,16 @@ class Mechanism(Plugin):
     outcome: ClassVar[OutcomeSpec | None] = None
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
     diagnostics: ClassVar[frozenset[str]] = frozenset()
-    outcome_keys: ClassVar[frozenset[str]] = frozenset(
-        {"allocation", "values", "drawn", "actions_of", "believed", "utilities", "payoffs", "welfare"}
-        | {"price", "prices", "quoted_prices", "bids", "taxes", "spent", "used"}
-    )
+    outcome_keys: ClassVar[frozenset[str]] = frozenset({"allocation", "welfare"})
+    protocol_guarantees: ClassVar[ProtocolGuarantees] = ProtocolGuarantees()
+    judge_accepts_sampled_record: ClassVar[bool] = True
     takes_learning: ClassVar[bool] = False
     leaving: ClassVar[frozenset[str]] = frozenset({"leave", "silence"})
     deviations: ClassVar[DeviationModel | None] = None
     not_applicable: ClassVar[Mapping[str, str]] = {}
     measures: ClassVar[Mapping[str, str]] = {}
     says: ClassVar[str] = ""
-    # The import path of the ``StandingAdapter`` to use in standing networks. If set, it takes precedence over
-    # the environment's adapter.
-    _standing_adapter: ClassVar[str | None] = None
+    standing_adapter_path: ClassVar[str | None] = None
     # Whether the class overrides methods or attributes using their names from version 0.1.
     # ``vicinal._compat`` sets this flag.
     _former_interface: ClassVar[bool] = False
@@ -137,7 +165,8 @@ class Mechanism(Plugin):
         fit, and size containers.
 
         The method is called before the scenario is built and again afterwards, and must be fast. The default
-        suits agents that keep little more than their inputs and their neighbours' messages.
+        suits agents that keep little more than their inputs and their neighbours' messages. An inherited
+        estimate is ignored if the subclass overrides ``protocols`` or ``rules``.
         """
         return Footprint()
 
@@ -181,18 +210,11 @@ class Mechanism(Plugin):
         """
         return self.outcome if isinstance(self.outcome, OutcomeSpec) else None
 
-    @property
-    def _bundled(self) -> bool:
-        """Whether this is a built-in mechanism or a subclass of one. These mechanisms recompute a run's
-        outcome in their own ``judge`` method.
-        """
-        return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
-
     def silent(self, rules: Rules) -> bool:
         """Return whether this mechanism's agents may finish a run without recording any per-round
         measurements.
         """
-        return self._declared_outcome is not None and not self._bundled
+        return self._declared_outcome is not None and not self.protocol_guarantees.records_measurements
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
@@ -224,7 +246,7 @@ class Mechanism(Plugin):
         """
         return None
 
-    def _charts(self, game: Game, found: Result) -> list[PeriodChart]:
+    def list_period_charts(self, game: Game, found: Result) -> list[PeriodChart]:
         """Return charts that show the outcome per time period. They replace the panels of the default
         figure.
         """
@@ -239,7 +261,7 @@ class Mechanism(Plugin):
         from vicinal.interface._defaults import check_replay
 
         checks = list(self.plugin_hooks.checks(evidence.judged()))
-        if self._declared_outcome is not None and not self._bundled:
+        if self._declared_outcome is not None:
             checks.append(check_replay(self._declared_outcome, evidence))
         return checks
 

@@ -76,15 +76,14 @@ class OutcomeSpec:
         payment: the column with the money that an agent pays, or None for a mechanism without money.
         allocation: the column with the amounts that utilities depend on, or None if nothing is allocated.
         extra: further columns, such as prices.
+        table_layout: the ``module:function`` that lays out the outcome table if outcomes are not amounts of
+            goods. It takes (game, components) and returns one ``ColumnLayout`` per column.
     """
 
     payment: Column | None
     allocation: Column | None = Column("allocation")
     extra: tuple[Column, ...] = ()
-    # The import path (``module:function``) of a custom layout for the outcome table, used when outcomes are
-    # not amounts of goods. The function takes (game, components) and returns one ``_ColumnLayout`` per
-    # column.
-    _layout: str = field(default="", repr=False)
+    table_layout: str = field(default="", repr=False)
 
     @property
     def columns(self) -> tuple[Column, ...]:
@@ -93,7 +92,7 @@ class OutcomeSpec:
 
 
 @dataclass(frozen=True)
-class _ColumnLayout:
+class ColumnLayout:
     """The display settings for one column of the outcome table. ``key`` names the ``Result`` attribute that
     holds the column's data.
 

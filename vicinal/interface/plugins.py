@@ -110,6 +110,15 @@ def names() -> tuple[str, ...]:
     return tuple(_places("mechanisms"))
 
 
+def find_registered_base(mechanism: Mechanism) -> str | None:
+    """Return the name of the nearest registered mechanism that this one derives from, or None. No plugin is
+    imported.
+    """
+    registered = {place.name: name for name, place in _places("mechanisms").items()}
+    paths = (f"{base.__module__}:{base.__name__}" for base in type(mechanism).__mro__)
+    return next((registered[path] for path in paths if path in registered), None)
+
+
 def kinds() -> tuple[str, ...]:
     """Return the kinds of all registered environments."""
     return tuple(_places("environments"))

@@ -106,10 +106,21 @@ def _derive_section(plugin: type, key: str) -> type[Section]:
     """
     fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
     for owner in reversed(plugin.__mro__):
-        if owner.__module__.startswith("vicinal.") and "_declares_keys" not in vars(owner):
-            continue
-        for name, kind in inspect.get_annotations(owner, eval_str=True).items():
-            if not name.startswith("_") and ClassVar not in (kind, get_origin(kind)):
+        for name, kind in _evaluate_public_annotations(owner).items():
+            if ClassVar not in (kind, get_origin(kind)):
                 expected = f"a value of type {inspect.formatannotation(kind)}"
                 fields[name] = (kind, Field(getattr(plugin, name, ...), description=expected))
     return create_model(f"{plugin.__name__}Section", __base__=Section, **fields)
+
+
+def _evaluate_public_annotations(owner: type) -> dict[str, Any]:
+    """Return the types of a class's own public attributes. Annotations that are spelled ``ClassVar[...]`` are
+    skipped, because they may use names that are imported only for type checkers.
+    """
+    annotations = {
+        name: kind
+        for name, kind in inspect.get_annotations(owner).items()
+        if not name.startswith("_") and not str(kind).startswith("ClassVar[")
+    }
+    holder = type(owner.__name__, (), {"__annotations__": annotations, "__module__": owner.__module__})
+    return inspect.get_annotations(holder, locals=dict(vars(owner)), eval_str=True)

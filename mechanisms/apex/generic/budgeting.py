@@ -30,7 +30,6 @@ class Budgeting(ApexMechanism[list[float]]):
         thrift: the council's utility, in tokens, if it keeps all funds.
     """
 
-    _declares_keys = True
     projects: list[str]
     costs: list[float]
     funds: float

@@ -13,7 +13,7 @@ from vicinal.interface._comparison import relative
 from vicinal.interface.checks import measured, shown
 from vicinal.interface.direct import _instantiate
 from vicinal.interface.errors import invalid
-from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec, _ColumnLayout
+from vicinal.interface.outcome import AgentResult, Column, ColumnLayout, OutcomeSpec
 from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
 from vicinal.mechanisms.apex.bidding import LOWEST, RULES, BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
@@ -70,8 +70,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         max_gain: the largest certificate that passes; by default 2.5 / sqrt(rounds), at most 0.25.
     """
 
-    _declares_keys = True
-    _standing_adapter = "vicinal.mechanisms.apex._standing:OptimiserAdapter"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:OptimiserAdapter"
     rounds: int = 200
     rule: str = "pace"
     start: float = 2.0
@@ -83,8 +82,12 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     outcome = OutcomeSpec(
         payment=None,
         extra=tuple(map(Column, ("sample", "utility", "mean_bid", "spent", "regret", "bound"))),
-        _layout=f"{__name__}:_lay_out_columns",
+        table_layout=f"{__name__}:_lay_out_columns",
     )
+    judge_accepts_sampled_record = True
+    protocol_guarantees = SealedMechanism.protocol_guarantees
+    estimate_footprint = SealedMechanism.estimate_footprint
+    outcome_keys = SealedMechanism.outcome_keys | {"spent", "utilities"}
     deviations = FixedBidMisreports()
     measures: ClassVar[dict[str, str]] = {"certificate": "largest gain per round from any deviation"}
     says = "committed or revealed bids, with a hash of the outcomes so far"
@@ -227,13 +230,13 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             yield shown("certificate", bound, f"{meaning} at exact prices; the charges only approximate them")
 
 
-def _lay_out_columns(game: Game, components: object) -> list[_ColumnLayout]:
+def _lay_out_columns(game: Game, components: object) -> list[ColumnLayout]:
     """Return the layout of the outcome table, with the user's names for the entries of a share."""
     mechanism = _instantiate(game.rules)
     assert isinstance(mechanism, ApexMechanism)
     assert mechanism.outcome is not None
     names = [str(name) for name in mechanism.entry_names()]
     return [
-        _ColumnLayout(column.name, column.key, names=names if column.name in ("allocation", "sample") else [])
+        ColumnLayout(column.name, column.key, names=names if column.name in ("allocation", "sample") else [])
         for column in mechanism.outcome.columns
     ]

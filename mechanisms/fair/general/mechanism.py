@@ -94,8 +94,9 @@ class FairSharing(SealedMechanism[float]):
         incentives: whether truth is ``dominant``, or optimal in expectation with balanced taxes.
     """
 
-    _declares_keys = True
-    _standing_adapter = "vicinal.mechanisms.fair._standing:OwnTypesAdapter"
+    judge_accepts_sampled_record = True
+    outcome_keys = SealedMechanism.outcome_keys | {"taxes"}
+    standing_adapter_path = "vicinal.mechanisms.fair._standing:OwnTypesAdapter"
     types: dict[str, list[float]]
     priors: dict[str, list[float]] | None = None
     minimums: dict[str, float] | None = None

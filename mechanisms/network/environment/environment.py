@@ -25,8 +25,8 @@ class SharedLinks(Environment):
     """An environment in which agents share links, or other resources, of limited capacity."""
 
     kind = "network"
-    _standing_adapter = "vicinal.mechanisms.network._standing:LinksAdapter"
-    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
+    standing_adapter_path = "vicinal.mechanisms.network._standing:LinksAdapter"
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
     agent_table = "environment.valuations.agents"
     section: ClassVar[type[Section]] = NetworkEnvironment
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.interface.checks import Check, measured, unchecked
+from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.errors import RunFailed
 from vicinal.runner.judge.components import MembershipLog
@@ -77,17 +78,15 @@ def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
     most -= len(absent - set(evidence.agents))
-    # Check the reported graph diameter and round count (`play_rounds`) only for built-in mechanisms. A user's
-    # mechanism may define these fields differently.
-    bundled = type(evidence.loaded.family).__module__.startswith("vicinal.mechanisms.")
+    standard = get_protocol_guarantees(evidence.loaded.family).standard_counts
     distance = _long_distance(evidence.graph) if least == len(evidence.graph) else 0
     for agent, account in evidence.accounts.items():
         result = account["result"]
         if not least <= result["agents"] <= most:
             yield f"agent {agent}: agents = {result['agents']}, expected {least}"
-        if bundled and result["diameter"] < distance:
+        if standard and result["diameter"] < distance:
             yield f"agent {agent}: diameter = {result['diameter']}, expected at least {distance}"
-        if bundled and result.get("play_rounds", 0) > account["rounds"]:
+        if standard and result.get("play_rounds", 0) > account["rounds"]:
             yield f"agent {agent}: play_rounds = {result['play_rounds']} of {account['rounds']} rounds in all"
 
 

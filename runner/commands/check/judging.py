@@ -5,11 +5,12 @@ The stop-round and distributedness checks, which apply to every mechanism, are a
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._defaults import REPLAY
 from vicinal.interface.checks import (
     CONTRACTION,
     DEVIATION,
@@ -31,6 +32,7 @@ from vicinal.runner.commands.check._consistency import (
     check_stored_result,
     find_unusual_fields,
 )
+from vicinal.runner.commands.check._replay import can_replay_exactly, check_exact_replay
 from vicinal.runner.commands.check._unreported import verify_reported
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._split_runs import judge_components
@@ -157,6 +159,11 @@ def lines_of(evidence: RecordedRun) -> list[Line]:
         lines.append(
             measured(_RESULTS, float(len(stranded)), 0.0, "agents that ended without a result", flaw)
         )
+    # The replay is the slowest check. Skip it if the run has failed already, or if the mechanism made one.
+    if not any(line.verdict == "fail" or line.name == REPLAY for line in lines) and can_replay_exactly(
+        evidence
+    ):
+        lines.append(check_exact_replay(evidence))
     return lines
 
 
@@ -183,12 +190,7 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
         raise UserError("; ".join([str(error), *list(find_unusual_fields(evidence))[:2]])) from error
     yield accounts
     names = {law.name for law in laws if law.verdict != "shown"}
-    for law in laws:
-        if law.verdict == "shown" and "not promised" in law.reason and law.name not in names:
-            names.add(law.name)
-            yield replace(law, verdict="does not apply")
-        elif law.verdict == "shown":
-            yield law
+    yield from (law for law in laws if law.verdict == "shown")
     yield from (
         inapplicable(name, why)
         for name, why in family.plugin_hooks.not_applicable.items()

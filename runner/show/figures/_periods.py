@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def list_charts(run: Run) -> list[PeriodChart]:
     """Return the mechanism's charts of the outcome per time period, or [] if the run has not finished."""
-    return run.result.family._charts(run.loaded.game(), run.result) if run.ended else []
+    return run.result.family.list_period_charts(run.loaded.game(), run.result) if run.ended else []
 
 
 def draw_chart(chart: PeriodChart, axes: Any, inches: float) -> None:

@@ -111,7 +111,7 @@ class Follower:
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
         if self.result is not None and (
-            charts := self.result.family._charts(self.scene.loaded.game(), self.result)
+            charts := self.result.family.list_period_charts(self.scene.loaded.game(), self.result)
         ):
             self._said["charts"] = [asdict(chart) for chart in charts]
 
