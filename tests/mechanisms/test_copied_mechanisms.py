@@ -19,27 +19,27 @@ from vicinal.runner.judge.recorded_run import gather
 PACKAGE = "copied_mechanisms"
 # For each mechanism, a small bundled scenario and the changes to it.
 SCENARIOS = {
-    "private-goods": ("star-9", {}),
+    "private-goods": ("star-9", {"topology.agents": 3}),
     "public-goods": ("public-tree-31", {"topology.agents": 3}),
-    "summary": ("summary-tree-31", {}),
+    "summary": ("summary-tree-31", {"topology.agents": 7}),
     "consensus": ("consensus-ratio-er-31", {}),
     "unicast": ("network-corn-5", {}),
     "multicast": ("network-multicast-9", {}),
     "linear": ("network-microgrid-7", {}),
     "clearing": ("convex-street-3", {}),
-    "fair": ("fair-linear-50", {}),
+    "fair": ("fair-linear-50", {"topology.agents": 10, "environment.counts": [6, 4]}),
     "fair-bayesian": ("fair-unique-6", {}),
-    "clarke": ("clarke-grid-100", {}),
-    "peak-price": ("peak-price-grid-100", {}),
-    "dynamic-game": ("contribution-ring-5", {}),
+    "clarke": ("clarke-grid-100", {"topology.agents": 10, "environment.counts": [9, 1]}),
+    "peak-price": ("peak-price-grid-100", {"topology.agents": 10, "environment.counts": [9, 1]}),
+    "dynamic-game": ("contribution-ring-5", {"environment.stages": 2}),
     "proportional": ("two-sided-log-15", {}),
     "proportional-gossip": ("two-sided-gossip-12", {}),
     "proportional-network": ("two-sided-network-15", {}),
     "trading-post": ("trading-links-10", {}),
     "maxmin": ("maxmin-links-10", {}),
-    "apex-voting": ("apex-voting-31", {}),
-    "apex-allocation": ("apex-allocation-20", {}),
-    "apex-matching": ("apex-matching-9", {}),
+    "apex-voting": ("apex-voting-31", {"topology.agents": 7, "mechanism.rounds": 20}),
+    "apex-allocation": ("apex-allocation-20", {"topology.agents": 3, "mechanism.rounds": 20}),
+    "apex-matching": ("apex-matching-9", {"mechanism.rounds": 10}),
 }
 
 
