@@ -179,7 +179,8 @@ class LoadedScenario:
     def contract(self) -> dict[str, Any]:
         """Return the public rules that every agent receives, as JSON data."""
         mechanism, mode = self.family, self.spec.synchrony.mode
-        rules = select_protocol(mechanism.rules(self.spec), mechanism.protocols[mode], free=mode == "free")
+        protocol = mechanism.plugin_hooks.protocols[mode]
+        rules = select_protocol(mechanism.rules(self.spec), protocol, free=mode == "free")
         if self.spec.recovery.capacity != "members":
             return rules
         return {

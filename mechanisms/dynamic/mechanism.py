@@ -145,7 +145,7 @@ class DynamicGame(Mechanism):
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Judge the run again. The judge itself recomputes every agent's result."""
-        yield from self.checks(evidence.judged())
+        yield from self.plugin_hooks.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: the public beliefs and each player's actions."""

@@ -24,10 +24,10 @@ SCENARIOS = {
     "summary": ("summary-tree-31", {"topology.agents": 7}),
     "consensus": ("consensus-ratio-er-31", {}),
     "unicast": ("network-corn-5", {}),
-    "multicast": ("network-multicast-9", {}),
+    "multicast": ("network-corn-5", {"mechanism": {"name": "multicast"}}),
     "linear": ("network-microgrid-7", {}),
     "clearing": ("convex-street-3", {}),
-    "fair": ("fair-linear-50", {"topology.agents": 10, "environment.counts": [6, 4]}),
+    "fair": ("fair-linear-50", {}),
     "fair-bayesian": ("fair-unique-6", {}),
     "clarke": ("clarke-grid-100", {"topology.agents": 10, "environment.counts": [9, 1]}),
     "peak-price": ("peak-price-grid-100", {"topology.agents": 10, "environment.counts": [9, 1]}),
@@ -68,6 +68,11 @@ def copied_path(tmp_path_factory):
         del sys.modules[module]
 
 
+def without_lottery(fields):
+    """Drop APEX's draw. Its seed is a hash of the public rules, which include the protocol's import path."""
+    return {key: value for key, value in fields.items() if key not in ("mark", "drawn", "drawn_names")}
+
+
 def observe(name, out):
     """Run a mechanism's scenario. Return everything that a user sees, and the modules that ran the agents."""
     scenario, overrides = SCENARIOS[name]
@@ -80,8 +85,10 @@ def observe(name, out):
     configs = game.parts("run")
     stored = json.loads((out / "result.json").read_text())
     seen = {
-        "results": run.results,
-        "metrics": {key: stored[key] for key in (*result.numbers, "presentation", "laws", "rounds")},
+        "results": {i: without_lottery(own) for i, own in run.results.items()},
+        "metrics": without_lottery(
+            {key: stored[key] for key in (*result.numbers, "presentation", "laws", "rounds")}
+        ),
         "quantities": [(q.key, q.title, q.values, q.targets) for q in mechanism.quantities(result)],
         "charts": mechanism.list_period_charts(game, result),
         "checks": [(line.name, line.verdict, line.number) for line in judge(out).lines],

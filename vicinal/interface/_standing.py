@@ -100,7 +100,7 @@ class StandingAdapter:
     def rules(self) -> Rules:
         """The rules that the mechanism's protocol receives."""
         return select_protocol(
-            self.mechanism.rules(self.spec), self.mechanism.protocols["rounds"], free=False
+            self.mechanism.rules(self.spec), self.mechanism.plugin_hooks.protocols["rounds"], free=False
         )
 
     def describe_terms(self) -> dict[str, Any]:

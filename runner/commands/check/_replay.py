@@ -28,7 +28,7 @@ def can_replay_exactly(run: RecordedRun) -> bool:
     if run.free or loaded._stand_in is not None or not get_protocol_guarantees(loaded.family).deterministic:
         return False
     # The mechanism's guarantee does not cover other code that the scenario names, such as a utility class.
-    covered = {spec.mechanism.name, spec.environment.kind, *loaded.family.protocols.values()}
+    covered = {spec.mechanism.name, spec.environment.kind, *loaded.family.plugin_hooks.protocols.values()}
     if not covered.issuperset(loaded._own_classes()):
         return False
     if run.loaded is not loaded or run.accounts.keys() != set(loaded.agents):
