@@ -39,6 +39,9 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable, Sequence
 
+    from paho.mqtt.client import Client as PahoClient
+    from paho.mqtt.client import SocketLike
+
     from vicinal.broker.transport import Address
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
@@ -264,7 +267,7 @@ class _Client(aiomqtt.Client):
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 
-    def _on_socket_register_write(self, client: Any, userdata: Any, sock: Any) -> None:
+    def _on_socket_register_write(self, client: PahoClient, userdata: object, sock: SocketLike) -> None:
         def register() -> None:
             if sock.fileno() < 0:
                 return  # the connection was closed in the meantime

@@ -90,7 +90,7 @@ class Message:
     again: bool = False
 
 
-def pack(value: Any) -> bytes:
+def pack(value: object) -> bytes:
     """Encode plain values: None, bool, int, float, str, bytes, tuples, lists, dicts and float64 arrays.
 
     Raises:
@@ -120,7 +120,7 @@ def unpack(payload: bytes, limit: int = SIZE_LIMIT) -> Any:
         raise Malformed("undecodable", f"{type(error).__name__}: {error}") from None
 
 
-def encode(src: Prefix, epoch: int, round: int, kind: str, body: Any, told: Any = None) -> bytes:
+def encode(src: Prefix, epoch: int, round: int, kind: str, body: object, told: object = None) -> bytes:
     """Encode one message; ``decode`` is the inverse.
 
     Raises:
@@ -254,7 +254,7 @@ def largest(value: Any) -> float:
     return abs(float(value)) if kind is float or kind is int else 0.0
 
 
-def _pack_array(value: Any) -> msgpack.ExtType:
+def _pack_array(value: object) -> msgpack.ExtType:
     if type(value) is np.ndarray and value.dtype == _FLOAT and value.ndim <= _MAX_DIMS:
         # Bypass the ExtType constructor, whose argument checks take as long as the packing itself.
         return tuple.__new__(msgpack.ExtType, (_ARRAY, _array_head(value.shape) + value.tobytes()))

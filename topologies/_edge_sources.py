@@ -54,5 +54,5 @@ def convert_graph(source: Any, notes: list[str]) -> nx.Graph:
     return nx.to_networkx_graph(source)
 
 
-def _is_weighted(edge: Any) -> bool:
+def _is_weighted(edge: object) -> bool:
     return isinstance(edge, list | tuple) and len(edge) == 3 and isinstance(edge[2], Real)

@@ -74,7 +74,7 @@ class InputTable:
 
 
 def load_inputs(
-    network: NetworkFile, path: str | Path, options: Mapping[str, Any], notes: list[str]
+    network: NetworkFile, path: str | Path, options: Mapping[str, object], notes: list[str]
 ) -> InputTable:
     """Read and validate a table of members' private inputs over time. It has a time column, an agent
     column and one column per input parameter.
@@ -164,7 +164,7 @@ def _match_keys(
     adapter: StandingAdapter,
     table: TableFile,
     header: Sequence[str],
-    rows: list[dict[str, Any]],
+    rows: list[dict[str, object]],
     notes: list[str],
 ) -> None:
     """Rename each column to the input parameter that it matches, and remove unrelated columns. This
@@ -260,7 +260,7 @@ class _History:
             self._expires = InputUpdate.parse(own).expires or math.inf
         self.changes.append(InputChange(time, self.member, values | own, online))
 
-    def _merge(self, cells: Mapping[str, Any], time: float) -> dict[str, Any]:
+    def _merge(self, cells: Mapping[str, object], time: float) -> dict[str, object]:
         """Merge a row into the values from the member's earlier rows, and return the resulting private
         input.
         """
@@ -278,7 +278,7 @@ class _History:
         } | dict(cells)
         return self._nest(self._cells)
 
-    def _nest(self, cells: Mapping[str, Any]) -> dict[str, Any]:
+    def _nest(self, cells: Mapping[str, object]) -> dict[str, object]:
         """Convert dotted columns to lists and tables. Columns such as ``sigma.heat`` name a good."""
         values, goods = nested(cells), getattr(self.network.spec.environment, "names", None)
         for key, value in (

@@ -53,7 +53,7 @@ class TimeOptions(BaseModel):
     until: str | None = Field(default=None, description=EXPECTED)
 
 
-def read_options(path: str | Path, options: Mapping[str, Any]) -> tuple[TableFile, TimeOptions]:
+def read_options(path: str | Path, options: Mapping[str, object]) -> tuple[TableFile, TimeOptions]:
     """Validate the options of a table. Raise ``Invalid`` for an unknown key or a wrong value."""
     fields = TableFile.model_fields | TimeOptions.model_fields
     check_keys(options, (), [key for key in fields if key != "file"], within=KEY)
@@ -134,7 +134,7 @@ class Timeline:
         """Return a Unix time as text, in the table's zone."""
         return f"{datetime.fromtimestamp(time, self.zone):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
 
-    def resolve_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, Any]:
+    def resolve_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, object]:
         """Return a copy of a row's cells in which dates and clock times are converted to Unix times.
 
         A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which

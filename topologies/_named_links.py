@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable
 
 
-def assign_link_ids(names: Iterable[Any], nodes: Mapping[str, Hashable], notes: list[str]) -> dict[str, str]:
+def assign_link_ids(
+    names: Iterable[object], nodes: Mapping[str, Hashable], notes: list[str]
+) -> dict[str, str]:
     """Map each link's name to a valid id. A link that is a node of the graph gets that node's id."""
     given = [str(name) for name in names]
     of_nodes = {str(node): i for i, node in nodes.items()}

@@ -43,7 +43,7 @@ class NamedValues:
         """Whether the agents' rows differ in their column names or in the order of those names."""
         return len({tuple(row) for row in self.rows.values()}) > 1
 
-    def match(self, agent: str, names: Sequence[str]) -> list[Any]:
+    def match(self, agent: str, names: Sequence[str]) -> list[object]:
         """Return one agent's values as a list in the order of ``names``. If the table's columns are just
         numbered 0, 1, ..., match them by position instead of by name.
 
@@ -65,7 +65,7 @@ class NamedValues:
             raise invalid("utilities", f"{place}: no value for {listed(missing)}", expected)
         return [row[name] for name in names]
 
-    def match_all(self, names: Sequence[str] | None = None) -> dict[str, list[Any]]:
+    def match_all(self, names: Sequence[str] | None = None) -> dict[str, list[object]]:
         """Return each agent's values as a list in the order of ``names``. Without ``names``, use the order of
         the table's columns.
         """
@@ -77,7 +77,7 @@ class NamedValues:
             self.notes.append(f"values were matched by name, in the order {listed(self.columns)}")
         return matched
 
-    def match_declared(self, section: dict[str, Any], key: str) -> dict[str, list[Any]]:
+    def match_declared(self, section: dict[str, object], key: str) -> dict[str, list[object]]:
         """Return each agent's values as a list in the scenario's order. ``section[key]`` is the scenario
         setting that lists the names, such as the goods, in that order.
 
@@ -112,7 +112,7 @@ def _numbered(names: Sequence[str], start: int) -> list[str]:
     return numbered if set(numbered) == set(names) else []
 
 
-def match_goods(tables: dict[str, Any], places: Mapping[str, str], goods: Sequence[str] | None) -> None:
+def match_goods(tables: dict[str, object], places: Mapping[str, str], goods: Sequence[str] | None) -> None:
     """Replace each utility parameter that is given as a dict from good to value with a list in the order of
     ``goods``. This modifies ``tables`` in place.
 

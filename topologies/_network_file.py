@@ -88,7 +88,7 @@ class NetworkFile:
         folder = self.path.absolute().parent
         return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
 
-    def pool(self, member: str, source: Any = None) -> OwnerPool:
+    def pool(self, member: str, source: object = None) -> OwnerPool:
         """Return an ``OwnerPool``, which combines the network's mechanism with one member's private input.
 
         Args:
@@ -113,7 +113,7 @@ def load_network(source: str | Path, overrides: Overrides = ()) -> NetworkFile:
     return parse_network(Path(source), data, overrides)
 
 
-def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = ()) -> NetworkFile:
+def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides = ()) -> NetworkFile:
     """Validate the parsed contents of a network file. Raises the same errors as ``load_network``."""
     data = copy.deepcopy(dict(tables))
     origin = apply(data, overrides)
@@ -149,7 +149,7 @@ def parse_network(path: Path, tables: Mapping[str, Any], overrides: Overrides = 
     return NetworkFile(path, config, revision, adapter)
 
 
-def _read_decisions(table: Any) -> _Decisions:
+def _read_decisions(table: object) -> _Decisions:
     if not isinstance(table, dict):
         raise invalid("decisions", f"got {shown(table)}", "a table with interval")
     check_keys(table, (), _Decisions.model_fields, within="decisions")
@@ -196,7 +196,7 @@ def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, poo
     return adapter
 
 
-def _read_fallback(table: Any, adapter: StandingAdapter) -> dict[str, Vector]:
+def _read_fallback(table: object, adapter: StandingAdapter) -> dict[str, Vector]:
     """Return the share of each resource that each member may use when no decision is reached. Members that
     the ``[fallback]`` table omits get 0.
     """

@@ -52,7 +52,7 @@ class OwnerPool(Pool):
         base: the base input as JSON data.
     """
 
-    def __init__(self, adapter: StandingAdapter, member: str, fallback: Vector, source: Any) -> None:
+    def __init__(self, adapter: StandingAdapter, member: str, fallback: Vector, source: object) -> None:
         self._adapter, self._member, self._fallback = adapter, member, fallback
         where, folder = f"input of {member}", adapter.network.folder
         if isinstance(source, str | os.PathLike):
@@ -78,13 +78,13 @@ class OwnerPool(Pool):
             self._refuse_code(values)
             return self._adapter.read_input(self._member, values, self._fallback)
 
-    def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
+    def prepare(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
         try:
             return self._adapter.create_bid(self._member, dict(checked), occasion)
         except (Invalid, ValueError, ArithmeticError, utilities.UtilityError) as error:
             raise NoDecision(f"the input cannot be used: {error}") from error
 
-    def _refuse_code(self, values: Mapping[str, Any]) -> None:
+    def _refuse_code(self, values: Mapping[str, object]) -> None:
         """Raise ``Invalid`` if an update of the private input names a class or function that the base
         input does not. Also raise it if the update would pass a new string to the user's code.
         """
@@ -133,7 +133,7 @@ class OwnerPool(Pool):
         return str(dataclasses.replace(problem, key=key.removeprefix("environment.")))
 
 
-def _describe(member: str, source: Any) -> Mapping[str, Any]:
+def _describe(member: str, source: object) -> Mapping[str, object]:
     """Convert a private input passed from Python, such as a utility object, to a mapping of parameters."""
     if source is None or isinstance(source, Mapping):
         return source or {}
@@ -173,7 +173,7 @@ def _to_json(value: Any, keys: _Keys = ()) -> Any:
     return value
 
 
-def _find_texts(value: Any, keys: _Keys = ()) -> Iterator[tuple[_Keys, str]]:
+def _find_texts(value: object, keys: _Keys = ()) -> Iterator[tuple[_Keys, str]]:
     """Yield each string in JSON data, with its location."""
     if isinstance(value, str):
         yield keys, value

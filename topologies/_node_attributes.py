@@ -31,7 +31,9 @@ def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
     return not data[section].keys() & {*keys[:1], *_SOURCES}
 
 
-def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, Any], list[str]]:
+def read_attributes(
+    graph: nx.Graph, kind: Environment
+) -> tuple[dict[Hashable, dict[str, object]], list[str]]:
     """Read the agents' preferences from a graph's node attributes. Return the preferences by node and the
     names of the attributes used. Both are empty if no attributes match the environment's parameters.
 

@@ -37,7 +37,7 @@ class _GraphKeys(BaseModel):
     seed: Seed = None
 
 
-def name_agents(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | None:
+def name_agents(data: Mapping[str, object], folder: Path) -> dict[str, Hashable] | None:
     """Map each agent id to the name of its node in the scenario's graph.
 
     Return None if the ``[topology]`` section is invalid, or if it derives the graph from the network links
@@ -78,7 +78,7 @@ def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
 
 
 def describe_default_draw(
-    path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, Any]
+    path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, object]
 ) -> list[str]:
     """Warn the user if the agents' values were drawn at random although the scenario file did not ask for
     that. Return the warning in a list, or [] if there is none.
@@ -108,5 +108,5 @@ def describe_default_draw(
     return [notice] if drawn else []
 
 
-def _has_key(value: Any, keys: frozenset[str]) -> bool:
+def _has_key(value: object, keys: frozenset[str]) -> bool:
     return isinstance(value, dict) and any(k in keys or _has_key(v, keys) for k, v in value.items())

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
 
-def build_schema() -> dict[str, Any]:
+def build_schema() -> dict[str, object]:
     """Return the JSON schema of scenario files, which checks keys, types and ranges. It leaves out rules that
     involve several keys.
     """

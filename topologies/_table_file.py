@@ -107,7 +107,7 @@ def parse_cells(records: Records, table: TableFile, separator: str, key: str, no
             raise invalid(key, f"{table.file}, {place}: got {shown(row[name])}", expected) from None
 
 
-def _parse(cell: str, point: str) -> Any:
+def _parse(cell: str, point: str) -> object:
     if _marks(cell):
         return int(cell) if cell.lstrip("+-").isdecimal() else amount(cell, point)
     if not (cell.startswith("[") and cell.endswith("]")):

@@ -71,7 +71,7 @@ def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
     return examples[mechanism]
 
 
-def _rank(data: Mapping[str, Any], name: str) -> tuple[bool, int]:
+def _rank(data: Mapping[str, object], name: str) -> tuple[bool, int]:
     """Return a sort key that puts short example scenarios first and those with over 50 agents last. The
     number of agents is the last part of an example's name.
     """
@@ -79,7 +79,7 @@ def _rank(data: Mapping[str, Any], name: str) -> tuple[bool, int]:
     return size.isdigit() and int(size) > 50, len(str({**data, "title": ""}))
 
 
-def _format_section(section: BaseModel, given: Mapping[str, Any]) -> Iterator[str]:
+def _format_section(section: BaseModel, given: Mapping[str, object]) -> Iterator[str]:
     """Yield the TOML lines of one scenario section. The keys set in ``given`` come first, followed by the
     other keys as comments that show their defaults.
     """

@@ -6,7 +6,6 @@ import json
 import os
 import re
 from collections.abc import Mapping
-from typing import Any
 
 
 def format_key(key: str) -> str:
@@ -14,7 +13,7 @@ def format_key(key: str) -> str:
     return key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else format_value(key)
 
 
-def format_value(value: Any) -> str:
+def format_value(value: object) -> str:
     """Format a value as one line of TOML. Dict entries whose value is None are omitted."""
     if isinstance(value, Mapping):
         pairs = [f"{format_key(str(k))} = {format_value(v)}" for k, v in value.items() if v is not None]
@@ -26,7 +25,7 @@ def format_value(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, default=os.fspath)
 
 
-def format_entry(key: str, value: Any, width: int = 100) -> list[str]:
+def format_entry(key: str, value: object, width: int = 100) -> list[str]:
     """Return the TOML lines for ``key = value``, where ``key`` is already quoted if necessary. Dicts and
     nested lists that exceed ``width`` are split over several lines.
     """

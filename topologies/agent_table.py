@@ -104,14 +104,14 @@ def read(
     return [AgentRow(f"row {k}", order[k], entry) for k, entry in enumerate(entries)]
 
 
-def _names_file(table: Any) -> bool:
+def _names_file(table: object) -> bool:
     """Return whether ``table`` is a reference to a file, such as ``{"file": "agents.csv"}``, and not the data
     itself.
     """
     return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
 
 
-def _validate_file(table: Any, key: str) -> TableFile:
+def _validate_file(table: object, key: str) -> TableFile:
     keys = plain(table) if isinstance(table, Mapping) else {"file": table}
     try:
         return TableFile.model_validate(keys | {"file": str(keys["file"])})
@@ -208,7 +208,7 @@ def _keep_labels(value: Any) -> Any:
     return plain(value)
 
 
-def _missing(value: Any) -> bool:
+def _missing(value: object) -> bool:
     """Return whether a cell is missing: None, NaN, or pandas' NA or NaT."""
     return (
         value is None
@@ -217,7 +217,7 @@ def _missing(value: Any) -> bool:
     )
 
 
-def _whole(name: Any) -> Any:
+def _whole(name: object) -> object:
     """Undo a data frame's type conversion of a node name: 2.0 becomes 2, and a list becomes a tuple."""
     if isinstance(name, list):
         return tuple(name)
@@ -309,7 +309,7 @@ def nested(said: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _listed(value) for name, value in found.items()}
 
 
-def _listed(value: Any) -> Any:
+def _listed(value: object) -> object:
     """Convert dicts with the keys "0", "1", ... to lists, recursively."""
     if not isinstance(value, dict):
         return value

@@ -33,7 +33,7 @@ DRAWN = f"{{ uniform = [lo, hi] }}, {NUMBERS}"
 _POSITIVE = "a number > 0, or a list of them with one per good"
 
 
-def _matrix(value: Any) -> tuple[tuple[float, ...], ...]:
+def _matrix(value: object) -> tuple[tuple[float, ...], ...]:
     if (
         not isinstance(value, list | tuple)
         or not value
@@ -46,7 +46,7 @@ def _matrix(value: Any) -> tuple[tuple[float, ...], ...]:
     return rows
 
 
-def _plain(value: Any) -> Any:
+def _plain(value: object) -> object:
     """Validate an argument of a custom class: a finite number, a string, a boolean, or a list of these."""
     if isinstance(value, list | tuple):
         return [_plain(item) for item in value]
@@ -187,7 +187,7 @@ class MixedFamily(UtilityFamily):
     )
 
 
-def which_family(value: Any) -> Any:
+def which_family(value: object) -> object:
     """Return the ``family`` of a ``[utilities]`` section, by default "quadratic". Pydantic uses it to select
     the section's model.
     """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 import random
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
 
-def _range(value: Any) -> tuple[float, float]:
+def _range(value: object) -> tuple[float, float]:
     if (
         not isinstance(value, list | tuple)
         or len(value) != 2
@@ -33,7 +33,7 @@ def _range(value: Any) -> tuple[float, float]:
     return (float(value[0]), float(value[1]))
 
 
-def _some(value: tuple[Any, ...]) -> tuple[Any, ...]:
+def _some(value: tuple[object, ...]) -> tuple[object, ...]:
     if not value:
         raise PydanticCustomError("empty", "empty")
     return value

@@ -45,7 +45,7 @@ _SECTIONS = {"topology", "environment"}  # a dict with one of these keys is a sc
 
 
 def load(
-    source: Any, *, overrides: Overrides = (), seed: int | None = None, **brought: Any
+    source: object, *, overrides: Overrides = (), seed: int | None = None, **brought: object
 ) -> LoadedScenario:
     """Build a scenario from the arguments of ``vicinal.run``, validate it, and fill in its defaults and
     random values.
@@ -147,7 +147,7 @@ def load(
     return loaded
 
 
-def _convert(source: Any, notes: list[str]) -> Any:
+def _convert(source: object, notes: list[str]) -> object:
     """Convert ``source`` to a networkx graph if it is a graph file or a graph-like Python object. Return a
     scenario, or the name of one, unchanged.
     """
@@ -183,7 +183,7 @@ def _is_graph_file(path: Path) -> bool:
     return True
 
 
-def _read_capacities(capacities: Any, notes: list[str]) -> Any:
+def _read_capacities(capacities: object, notes: list[str]) -> object:
     """If the capacities are given as a file or a data frame, read them into a dict from good to amount.
     Return any other value unchanged.
     """
@@ -203,7 +203,7 @@ def _read_capacities(capacities: Any, notes: list[str]) -> Any:
     return amounts
 
 
-def _describe_draw(source: Any, seed: int) -> str:
+def _describe_draw(source: object, seed: int) -> str:
     """Return a notice that the utilities were sampled at random because the user gave none."""
     notice = (
         f"no utilities were given, so they were drawn at random (seed {seed}); pass utilities= to set them"
@@ -245,7 +245,7 @@ def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] |
     return PLACE, "", {"name": called, "topology": topology}, {ids[names[node]]: node for node in graph}
 
 
-def _to_networkx(source: Any, notes: list[str]) -> nx.Graph:
+def _to_networkx(source: object, notes: list[str]) -> nx.Graph:
     """Convert the source to a networkx graph.
 
     Raises:
@@ -261,7 +261,7 @@ def _to_networkx(source: Any, notes: list[str]) -> nx.Graph:
         ) from None
 
 
-def _graph(source: Any) -> nx.Graph:
+def _graph(source: object) -> nx.Graph:
     """Convert the source to a networkx graph without parallel edges and self-loops."""
     graph = _to_networkx(source, [])
     simple = nx.DiGraph(graph) if graph.is_directed() else nx.Graph(graph)
@@ -269,7 +269,7 @@ def _graph(source: Any) -> nx.Graph:
     return simple
 
 
-def _left_out(source: Any, loaded: LoadedScenario) -> tuple[str, ...]:
+def _left_out(source: object, loaded: LoadedScenario) -> tuple[str, ...]:
     """Return notices about the parallel edges and self-loops that were removed from a graph."""
     if not isinstance(source, nx.Graph):
         return ()
@@ -281,12 +281,12 @@ def _left_out(source: Any, loaded: LoadedScenario) -> tuple[str, ...]:
     return tuple(f"{PLACE}: {note}" for note in said)
 
 
-def _sections(spec: Scenario) -> dict[str, Any]:
+def _sections(spec: Scenario) -> dict[str, object]:
     """Convert a validated scenario back to a dict that holds only the keys that were set explicitly."""
     return spec.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
-def _kind(data: dict[str, Any], *, told: bool) -> Environment | None:
+def _kind(data: dict[str, object], *, told: bool) -> Environment | None:
     """Return the environment that the scenario's ``environment.kind`` selects. Return None if the name is
     unknown; validation reports that later.
 

@@ -6,7 +6,7 @@ generator without a ``seed`` uses the scenario's.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+from typing import TYPE_CHECKING, Annotated, ClassVar, Literal
 
 import networkx as nx
 import numpy as np
@@ -309,7 +309,7 @@ def _full_tree(branching: int, agents: int) -> nx.Graph:
     return nx.from_edgelist(((k - 1) // branching, k) for k in range(1, agents))
 
 
-def _connected(draw: Callable[[int], nx.Graph], seed: int, key: str, value: Any) -> nx.Graph:
+def _connected(draw: Callable[[int], nx.Graph], seed: int, key: str, value: object) -> nx.Graph:
     for s in range(seed, seed + TRIES):
         graph = draw(s)
         if nx.is_connected(graph):
@@ -327,5 +327,5 @@ def _check_size(key: str, value: int, edges: int) -> None:
         raise _wrong(key, value, f"fewer: the graph would have {edges} edges, and the limit is {_MOST_EDGES}")
 
 
-def _wrong(key: str, value: Any, expected: str) -> Invalid:
+def _wrong(key: str, value: object, expected: str) -> Invalid:
     return invalid(f"topology.{key}", f"got {shown(value)}", expected)

@@ -140,7 +140,7 @@ def _move_bounds(told: Mapping[str, Any], data: dict[str, Any], kind: Environmen
             raise Invalid(Problem(f"environment.{key}", f"given beside a column {key[:-1]}", "one of them"))
 
 
-def _table_of(agent: str, row: AgentRow) -> Any:
+def _table_of(agent: str, row: AgentRow) -> object:
     """Return an agent's row with dotted column names, such as ``theta.0``, converted to nested lists and
     dicts.
     """
@@ -151,7 +151,7 @@ def _table_of(agent: str, row: AgentRow) -> Any:
         raise Invalid(Problem("utilities", got, "one of them")) from None
 
 
-def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
+def _entries(rows: Mapping[str, AgentRow]) -> dict[str, object]:
     """Extract each agent's input from the user's table.
 
     The input is normally the agent's whole row. If the table has a single column that holds lists or dicts,
@@ -166,7 +166,7 @@ def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
     return entries
 
 
-def _is_section(utilities: Any, nodes: Mapping[str, Hashable] | None) -> bool:
+def _is_section(utilities: object, nodes: Mapping[str, Hashable] | None) -> bool:
     """Return whether a dict is a ``[utilities]`` section, as opposed to a mapping from agents to
     their data.
     """
@@ -191,7 +191,7 @@ def _one_or_mixed(told: dict[str, Any]) -> dict[str, Any]:
     return sections[0] if len(sections) == 1 else {"family": "mixed", "agents": tables}
 
 
-def _family(said: Mapping[str, Any]) -> str:
+def _family(said: Mapping[str, object]) -> str:
     fitting = (family for family, model in GIVEN.items() if said.keys() <= keys_of(model).keys())
     return "custom" if "class" in said else next(fitting, next(iter(GIVEN)))
 
@@ -247,7 +247,7 @@ def _table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[Base
     return [found for value in _values(keys_of(model)[last].annotation) for found in _models(value)]
 
 
-def _values(annotation: Any) -> Iterator[Any]:
+def _values(annotation: object) -> Iterator[object]:
     """Yield the value types of all dicts in an annotation."""
     if get_origin(annotation) is dict:
         yield get_args(annotation)[1]
@@ -256,7 +256,7 @@ def _values(annotation: Any) -> Iterator[Any]:
         yield from _values(part)
 
 
-def _models(annotation: Any) -> Iterator[type[BaseModel]]:
+def _models(annotation: object) -> Iterator[type[BaseModel]]:
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         yield annotation
     for part in get_args(annotation):

@@ -63,7 +63,7 @@ class FromLinks(Section):
     links: Literal["hub", "ring", "complete"] = Field(description='"hub", "ring" or "complete"')
 
 
-def _which(value: Any) -> str | None:
+def _which(value: object) -> str | None:
     if isinstance(value, dict):
         for key, tag in (
             ("generator", "generated"),
@@ -86,7 +86,7 @@ Topology = Annotated[
 ]
 
 
-def section_of(name: str, key: str, value: Any) -> type[Section]:
+def section_of(name: str, key: str, value: object) -> type[Section]:
     """Return the pydantic model for a scenario's ``[environment]`` or ``[mechanism]`` section. The model
     comes from the plugin that the section names.
 
@@ -134,7 +134,7 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     return data
 
 
-def _uses_private_inputs(mechanism: Any) -> bool:
+def _uses_private_inputs(mechanism: object) -> bool:
     """Return whether a scenario's mechanism supports only the generic environment, which just gives each
     agent a private input.
 
@@ -149,7 +149,7 @@ def _uses_private_inputs(mechanism: Any) -> bool:
 
 
 def _picked(name: str, key: str) -> PlainValidator:
-    def validate(value: Any) -> Section:
+    def validate(value: object) -> Section:
         if isinstance(value, Section):
             return value
         return section_of(name, key, value).model_validate(value)
@@ -333,5 +333,5 @@ class Scenario(Section):
 
     @model_validator(mode="before")
     @classmethod
-    def _mechanism_follows(cls, data: Any) -> Any:
+    def _mechanism_follows(cls, data: object) -> object:
         return with_mechanism(data) if isinstance(data, dict) else data

@@ -47,7 +47,7 @@ def apply(data: dict[str, Any], overrides: Overrides) -> Origin:
     return origin
 
 
-def _each(overrides: Overrides) -> Iterator[tuple[str, Any, str]]:
+def _each(overrides: Overrides) -> Iterator[tuple[str, object, str]]:
     """For each overridden scenario setting, yield its dotted key, its new value, and a description for error
     messages.
     """

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
     from pydantic import ValidationError
     from pydantic.fields import FieldInfo
+    from pydantic_core import ErrorDetails
 
 Keys = tuple[str | int, ...]
 _QUOTED = re.compile(r'"([a-z0-9-]+)"')
@@ -50,7 +51,7 @@ SECTIONS: dict[str, type[BaseModel]] = {
 } | {"faults": Faults}
 
 
-def problems_of(error: ValidationError, data: Mapping[str, Any] = EMPTY) -> list[Problem]:
+def problems_of(error: ValidationError, data: Mapping[str, object] = EMPTY) -> list[Problem]:
     """Convert pydantic's validation errors to ``Problem`` objects that name scenario keys. Unknown keys come
     before missing ones, because a typo often explains a missing key.
     """
@@ -58,10 +59,10 @@ def problems_of(error: ValidationError, data: Mapping[str, Any] = EMPTY) -> list
     # The keys that the environment needs depend on the mechanism, so report an unknown mechanism first.
     items.sort(key=lambda item: item["type"] != "unknown_name")
     read = with_mechanism(data)
-    return [_problem(dict(item), read) for item in items]
+    return [_problem(item, read) for item in items]
 
 
-def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
+def _problem(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
     keys, model = locate(item["loc"], data)
     info = _field(keys, model)
     kind, value, context = item["type"], item["input"], item.get("ctx", {})
@@ -112,7 +113,7 @@ def _one_of(names: Sequence[str], seen: str) -> str:
     return f"one of {', '.join(names)}{did_you_mean(seen, names)}"
 
 
-def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
+def locate(loc: Keys, data: Mapping[str, object] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
     """Convert pydantic's error location to the key path in the scenario file. This removes the tags that
     pydantic inserts for the variants of a union.
 

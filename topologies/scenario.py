@@ -32,7 +32,7 @@ from vicinal.topologies.reporting import problems_of
 from vicinal.topologies.text import NotText, decode
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Hashable, Iterator, Mapping
     from pathlib import Path
 
     import networkx as nx
@@ -167,7 +167,7 @@ class LoadedScenario:
         return dict(self.graph.graph.get("labels", {}))
 
     @property
-    def nodes(self) -> dict[str, Any]:
+    def nodes(self) -> dict[str, Hashable]:
         """Each agent's node in the graph passed to ``vicinal.run``; empty if no graph was passed."""
         return dict(self.graph.graph.get("nodes", {}))
 
@@ -303,7 +303,7 @@ def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | Non
 def resolve(
     path: Path,
     text: str,
-    data: dict[str, Any],
+    data: dict[str, object],
     origin: Mapping[str, str],
     seed: int | None = None,
 ) -> LoadedScenario:
@@ -348,7 +348,7 @@ def _default_name(path: Path) -> str:
     return re.sub(r"[^A-Za-z0-9_-]+", "-", path.stem)[:64]
 
 
-def _resolve_public(data: Mapping[str, Any], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
+def _resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
     """Return a scenario's validated sections, its graph, and whether the graph is directed."""
     spec = Scenario.model_validate(data)
     if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
@@ -381,7 +381,7 @@ def _resolve_public(data: Mapping[str, Any], folder: Path) -> tuple[Scenario, nx
 
 
 @contextlib.contextmanager
-def reporting(path: Path, data: Mapping[str, Any], origin: Mapping[str, str]) -> Iterator[None]:
+def reporting(path: Path, data: Mapping[str, object], origin: Mapping[str, str]) -> Iterator[None]:
     """Convert validation errors raised in the ``with`` block into a ``ScenarioError`` that names the scenario
     file.
     """
@@ -438,7 +438,7 @@ def _line(text: str, message: str) -> str:
     return f": {text.splitlines()[int(match[1]) - 1].strip()[:80]!r}"
 
 
-def find_own(data: Mapping[str, Any], folder: Path) -> None:
+def find_own(data: Mapping[str, object], folder: Path) -> None:
     """Make custom environments and mechanisms importable from the scenario's folder.
 
     Raises:

@@ -28,6 +28,8 @@ from vicinal.topologies.values import Uniform
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from numpy.typing import NDArray
+
     from vicinal.topologies.families import AnyFamily
     from vicinal.topologies.values import PerGood
 
@@ -132,7 +134,7 @@ class _Draw:
         self.agents, self.shape = agents, (len(agents), self.goods)
         self._section, self._rng = section, rng
 
-    def numbers(self, key: str, default: Rule) -> np.ndarray[Any, np.dtype[np.float64]]:
+    def numbers(self, key: str, default: Rule) -> NDArray[np.float64]:
         """Return the utility parameter ``key`` as an array with one row per agent and one column per good.
         The scenario may give it per agent, as a distribution to sample, or as a constant.
         """
@@ -150,11 +152,11 @@ class _Draw:
             return self._rng.uniform(*own.uniform, self.shape)
         return np.broadcast_to(np.array(self._one_per_good(own, f"utilities.{key}")), self.shape)
 
-    def normals(self) -> np.ndarray[Any, np.dtype[np.float64]]:
+    def normals(self) -> NDArray[np.float64]:
         """Sample a K x K matrix of standard normal numbers for each agent, where K is the number of goods."""
         return self._rng.standard_normal((*self.shape, self.goods))
 
-    def arguments(self, rules: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    def arguments(self, rules: Mapping[str, object]) -> dict[str, dict[str, object]]:
         """Return each agent's arguments for a custom utility class. An argument given as a distribution is
         sampled once per good, and the others are copied.
         """
@@ -197,7 +199,7 @@ class _Draw:
             return invalid(f"utilities.{key}.uniform", got, expected)
         return invalid(f"utilities.{key}", f"gives agent {agent} {seen}{more}", expected)
 
-    def specs(self, family: str, **columns: Any) -> Specs:
+    def specs(self, family: str, **columns: NDArray[np.float64]) -> Specs:
         """Return each agent's utility, from parameter arrays with one row per agent."""
         lists = {key: column.tolist() for key, column in columns.items()}
         return {
@@ -311,7 +313,7 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
     return draw.specs("log-cosh", low=low, high=high, sigma=sigma, centre=centre, width=width)
 
 
-def rotated(curvature: Any, normals: Any) -> list[list[float]]:
+def rotated(curvature: NDArray[np.float64], normals: NDArray[np.float64]) -> list[list[float]]:
     """Return a Hessian with the eigenvalues ``-curvature``. Its eigenvectors are the orthonormalised rows of
     the square matrix ``normals``.
 

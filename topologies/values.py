@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import Annotated, Any
+from typing import Annotated
 
 from pydantic import BeforeValidator, Discriminator, Field, PlainValidator, Tag, field_validator
 from pydantic_core import PydanticCustomError
@@ -14,13 +14,13 @@ from vicinal.interface.section import Section as Section
 ID_RULE = "1 to 64 of the characters A-Z a-z 0-9 _ -"
 
 
-def _agent_id(value: Any) -> str:
+def _agent_id(value: object) -> str:
     if not isinstance(value, str) or not LEVEL.match(value):
         raise PydanticCustomError("agent_id", "not an agent id")
     return value
 
 
-def _edge(value: Any) -> tuple[str, str]:
+def _edge(value: object) -> tuple[str, str]:
     if (
         not isinstance(value, list | tuple)
         or len(value) != 2
@@ -30,7 +30,7 @@ def _edge(value: Any) -> tuple[str, str]:
     return (value[0], value[1])
 
 
-def number(value: Any) -> float:
+def number(value: object) -> float:
     """Convert a scenario value to a float.
 
     Raises:
@@ -48,7 +48,7 @@ def number(value: Any) -> float:
     return result
 
 
-def _per_good(value: Any) -> float | tuple[float, ...]:
+def _per_good(value: object) -> float | tuple[float, ...]:
     if not isinstance(value, list | tuple):
         return number(value)
     if not value:
@@ -78,7 +78,7 @@ class Uniform(Section):
         return value
 
 
-def which_distribution(value: Any) -> str:
+def which_distribution(value: object) -> str:
     """Return pydantic's union tag for a parameter: "uniform" if it is sampled, otherwise "fixed"."""
     return "uniform" if isinstance(value, dict | Uniform) else "fixed"
 
@@ -88,6 +88,6 @@ Parameter = Annotated[
 ]
 
 
-def crossed(key: str, value: Any, expected: str) -> PydanticCustomError:
+def crossed(key: str, value: object, expected: str) -> PydanticCustomError:
     """Build the validation error for a value that conflicts with another key in the same scenario section."""
     return PydanticCustomError("crossed", "{expected}", {"key": key, "value": value, "expected": expected})

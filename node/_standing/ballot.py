@@ -106,7 +106,7 @@ class Ballot:
         """
         self.paused, self.veto = False, veto
 
-    def run(self, agent: AgentConfig, resume: Any = None) -> Protocol:
+    def run(self, agent: AgentConfig, resume: object = None) -> Protocol:
         """Make one attempt at the decision, reading the clock before each round."""
         if self.voted:
             # Never vote twice on one decision. Other members may have confirmed the result of the first vote,

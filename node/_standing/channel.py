@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict, deque
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker import topics
 from vicinal.broker.codec import AGAIN_LIMIT, Malformed
@@ -206,7 +206,7 @@ class Channel:
         """Resume the protocol, which pauses before the vote. Call ``Ballot.release`` first."""
         self._drive(self.driver.keeper.advance)
 
-    def _drive(self, action: Callable[..., None], *arguments: Any) -> None:
+    def _drive(self, action: Callable[..., None], *arguments: object) -> None:
         """Call a method of the driver. If it raises ``AgentError``, the member leaves the current decision
         but keeps running.
         """

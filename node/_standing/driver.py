@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.rounds import RoundSynchroniser
@@ -66,5 +66,5 @@ class DecisionDriver(Agent):
                 self.keeper.take(message)
 
 
-def _abstain(config: AgentConfig, resume: Any) -> Protocol:
+def _abstain(config: AgentConfig, resume: object) -> Protocol:
     yield Say(kind="abstain")

@@ -53,7 +53,7 @@ class InputUpdate:
         copied = {str(key): _copy_value(key, value) for key, value in values.items()}
         return cls(copied, tag, None if expires is None else _parse_time(expires))
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the update as JSON data that ``parse`` accepts."""
         return {**self.values, "tag": self.tag, "expires": self.expires}
 
@@ -64,7 +64,7 @@ class InputUpdate:
         return start < (math.inf if self.expires is None else self.expires)
 
 
-def _copy_value(key: str, value: object) -> Any:
+def _copy_value(key: str, value: object) -> object:
     """Return a value in the form that it will have when it is read back from the ledger. NumPy values
     become lists and numbers.
     """

@@ -52,7 +52,7 @@ class Ledger:
         resources: the names of the pooled resources.
     """
 
-    def __init__(self, path: Path | None, identity: Mapping[str, Any] | None) -> None:
+    def __init__(self, path: Path | None, identity: Mapping[str, object] | None) -> None:
         self.path = path
         with self._translate_errors("opened"), ExitStack() as connections:
             if path is not None and identity is not None and not path.exists():
@@ -100,7 +100,7 @@ class Ledger:
         """
         self._check_identity(_identify(config, member))
 
-    def write(self, decision: Decision | None, state: Mapping[str, Any] | None = None) -> None:
+    def write(self, decision: Decision | None, state: Mapping[str, object] | None = None) -> None:
         """Store a decision and the member's state atomically, and return once they are on disk.
 
         A confirmed decision is final: an attempt to replace it fails.
@@ -172,7 +172,7 @@ class Ledger:
         connection.execute("PRAGMA cache_size = -128")
         return connection
 
-    def _create(self, identity: Mapping[str, Any]) -> None:
+    def _create(self, identity: Mapping[str, object]) -> None:
         with self._writer as database:
             database.executescript(_SCHEMA)
             database.execute("INSERT INTO meta VALUES('identity', ?)", (_encode(identity),))
@@ -185,7 +185,7 @@ class Ledger:
         if version > FORMAT:
             raise ValueError(f"it has format {version}, and this version reads {FORMAT}; upgrade vicinal")
 
-    def _check_identity(self, expected: Mapping[str, Any]) -> None:
+    def _check_identity(self, expected: Mapping[str, object]) -> None:
         for key, value in expected.items():
             if self._identity[key] != value:
                 raise LedgerError(
@@ -205,7 +205,7 @@ class Ledger:
             raise LedgerError(f"{self.path or 'memory'}: the ledger cannot be {action}: {cause}") from error
 
 
-def _identify(config: NetworkConfig, member: str) -> dict[str, Any]:
+def _identify(config: NetworkConfig, member: str) -> dict[str, object]:
     """Return the settings that must never change for a ledger, because its entries depend on them."""
     return {
         "network": config.name,
@@ -216,5 +216,5 @@ def _identify(config: NetworkConfig, member: str) -> dict[str, Any]:
     }
 
 
-def _encode(data: Mapping[str, Any]) -> str:
+def _encode(data: Mapping[str, object]) -> str:
     return json.dumps(data, separators=(",", ":"))

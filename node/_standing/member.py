@@ -7,7 +7,7 @@ import time
 from collections import deque
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node._standing import wire
 from vicinal.node._standing.account import Account
@@ -179,7 +179,7 @@ class Member:
 
         self._handle(record)
 
-    def set_input(self, update: Mapping[str, Any], on_stored: Done | None = None) -> int:
+    def set_input(self, update: Mapping[str, object], on_stored: Done | None = None) -> int:
         """Override keys of the member's private input, replacing any earlier update. Return the number of
         the first decision that uses the new values.
 

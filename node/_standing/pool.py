@@ -167,7 +167,7 @@ class Pool(ABC):
         """
 
     @abstractmethod
-    def prepare(self, checked: Mapping[str, Any], occasion: Occasion) -> Bid:
+    def prepare(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
         """Return the object (a ``Bid``) that runs the mechanism for one decision. ``checked`` is the
         member's input, as returned by ``check_input``.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import re
 from dataclasses import dataclass
-from typing import Any
 
 Steps = tuple[tuple[float, tuple[float, ...]], ...]
 
@@ -41,7 +40,7 @@ class Schedule:
         """Return the first Unix time after ``now`` at which the limit changes, or infinity."""
         return next((start for start, _ in self.steps[1:] if start > now), math.inf)
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the schedule as JSON data."""
         steps = [[start, list(limit)] for start, limit in self.steps]
         return {"id": self.id, "revision": self.revision, "steps": steps}

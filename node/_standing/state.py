@@ -34,7 +34,7 @@ class DurableState:
     memory: Mapping[str, Any] | None = None
     revision: int = 0
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return a snapshot as JSON data, which another thread can write while the state changes."""
         return {
             "fallbacks": list(self.limits.fallbacks),

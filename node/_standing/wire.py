@@ -99,7 +99,7 @@ def unpack_catch_up(payload: bytes) -> tuple[Sequence[tuple[int, str]], list[Out
     ]
 
 
-def _parse_verdict(text: str) -> dict[str, Any] | None:
+def _parse_verdict(text: str) -> dict[str, object] | None:
     try:
         verdict = json.loads(text)
         if verdict is None or (type(verdict) is dict and codec.finite(verdict)):

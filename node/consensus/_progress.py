@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Factory, Protocol
 
 Position = tuple[float, ...]
+# The (round, start, end) of the observation interval, then the other mutable fields of ``Progress``.
+ProgressSnapshot = tuple[tuple[int, int, int], float, int, bool, str | None]
 
 # The agents check for progress after each observation interval. The first interval lasts this many rounds, or
 # more on graphs of large diameter.
@@ -96,7 +98,7 @@ class Progress:
         self.stalled: str | None = None
 
     @property
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> ProgressSnapshot:
         """The mutable state as plain values, for snapshots."""
         return (
             (self._round, self._start, self._end),
@@ -107,7 +109,7 @@ class Progress:
         )
 
     @state.setter
-    def state(self, state: tuple[Any, ...]) -> None:
+    def state(self, state: ProgressSnapshot) -> None:
         schedule, self._shortest, self._failures, self.faltered, self.stalled = state
         self._round, self._start, self._end = schedule
 
@@ -174,7 +176,7 @@ class ProgressMonitor:
         self.position: Position = ()
         self.progress = Progress(1, proved=proved)  # a placeholder until the graph's diameter is known
 
-    def watch(self, rule: Factory, diameter: int, resume: Any = None) -> Protocol:
+    def watch(self, rule: Factory, diameter: int, resume: object = None) -> Protocol:
         """Wrap a stopping rule so that the agents also stop when their iteration has stalled."""
         return self._watch(rule, diameter, resume) if self._enabled else rule(resume)
 

@@ -44,11 +44,11 @@ class MonitoredRule:
         self._traces = [Trace()] * edges.count
         self._maxima: list[Vector] = []
 
-    def accepts(self, body: Any, src: AgentId) -> bool:
+    def accepts(self, body: object, src: AgentId) -> bool:
         """Return whether a message is well-formed for the current round."""
         return (self._extended if self._maxima else self._plain)(body, src)
 
-    def word(self, k: int) -> Any:
+    def word(self, k: int) -> object:
         """Return the message that the group's k-th agent sends to help decide when to stop. During a check
         for stalls, it also reports how far the agents' iterates have moved.
         """

@@ -6,7 +6,7 @@ nothing, so the time does not grow with the depth of the tree.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node.consensus._waves import _KIND, _combine, _finish, _pack, _read_reply
 from vicinal.node.protocol import Say
@@ -15,7 +15,7 @@ from vicinal.node.protocol.block import BlockMessages
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator, Mapping
 
-    from vicinal.node.consensus._waves import Reply, Wave
+    from vicinal.node.consensus._waves import Packed, Reply, Wave
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId
 
@@ -32,7 +32,7 @@ class WholeTree:
 
     def run_wave(
         self, waves: Mapping[AgentId, Wave], records: Mapping[AgentId, Mapping[str, float]]
-    ) -> Generator[BlockMessages, Any, Reply]:
+    ) -> Generator[BlockMessages, object, Reply]:
         """Yield the messages of each round of one aggregation, and return the root's reply.
 
         All agents share the arrays of the reply, and must not modify them.
@@ -45,7 +45,7 @@ class WholeTree:
         """
         (root,) = self._levels[0]
         summed = sum(array.size for array in waves[root].sums)
-        subtotals: dict[AgentId, Any] = {}
+        subtotals: dict[AgentId, Packed] = {}
         for level in reversed(self._levels):
             for agent in level:
                 value = _pack(waves[agent].sums, waves[agent].maxima)
@@ -60,7 +60,9 @@ class WholeTree:
             yield BlockMessages(_KIND, says, [agent for agent, say in sent.items() if say.to])
         return _read_reply(waves[root], reply)
 
-    def _list_messages(self, subtotals: Mapping[AgentId, Any], reply: Any) -> Iterator[dict[AgentId, Say]]:
+    def _list_messages(
+        self, subtotals: Mapping[AgentId, Packed], reply: Packed
+    ) -> Iterator[dict[AgentId, Say]]:
         """Yield the non-empty messages of each round: first up the tree, then down."""
         positions, broadcast = self._positions, Say(reply, kind=_KIND)
         for level in self._levels[:0:-1]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 from numpy.typing import NDArray
@@ -26,6 +26,8 @@ Array = NDArray[np.float64]
 # The result that the spanning tree's root sends to all agents: the sums and the maxima of their inputs. If a
 # ``Wave.finish`` function is given, its output replaces the sums.
 Reply = tuple[list[Array], list[float]]
+# Sums and maxima in one flat array, or False if some number was not finite.
+Packed = Array | Literal[False]
 _KIND = "wave"
 
 
@@ -51,7 +53,7 @@ def run_wave(
     tree: ConvergecastResult,
     wave: Wave,
     record: Mapping[str, float] | None = None,
-    resume: tuple[int, Any] | None = None,
+    resume: tuple[int, Packed] | None = None,
 ) -> Generator[Say, Heard, Reply]:
     """Aggregate all agents' sums and maxima up the spanning tree, and return the result that the root sends
     back down. Only an agent's parent sees the sums of its subtree.
@@ -69,13 +71,13 @@ def run_wave(
     reply_shapes = shapes if wave.shapes is None else wave.shapes
     summed, replied = (sum(map(math.prod, each)) for each in (shapes, reply_shapes))
 
-    def accepts_sums(body: Any, src: AgentId) -> bool:
+    def accepts_sums(body: object, src: AgentId) -> bool:
         return src in tree.children and _has_size(body, summed + len(wave.maxima))
 
-    def accepts_any(body: Any, src: AgentId) -> bool:
+    def accepts_any(body: object, src: AgentId) -> bool:
         return body is None or _has_size(body, replied + len(wave.maxima))
 
-    def accepts_reply(body: Any, src: AgentId) -> bool:
+    def accepts_reply(body: object, src: AgentId) -> bool:
         return src != tree.parent if body is None else accepts_any(body, src)
 
     # `value` is what this agent passes on: first its subtree's sums on their way up the tree, then the
@@ -110,7 +112,7 @@ def run_wave(
     return _read_reply(wave, value)
 
 
-def _finish(wave: Wave, total: Any) -> Any:
+def _finish(wave: Wave, total: Packed) -> Packed:
     """Return the message that the root sends down, given the packed sums and maxima of all agents."""
     if total is False or wave.finish is None:
         return total
@@ -118,18 +120,18 @@ def _finish(wave: Wave, total: Any) -> Any:
     return _pack(wave.finish(sums), total[len(total) - len(wave.maxima) :])
 
 
-def _read_reply(wave: Wave, body: Any) -> Reply:
+def _read_reply(wave: Wave, body: Packed) -> Reply:
     if body is False:
         raise FloatingPointError("a sum on the spanning tree is not finite")
     shapes = [array.shape for array in wave.sums] if wave.shapes is None else wave.shapes
     return _unpack(body, shapes), body[len(body) - len(wave.maxima) :].tolist()
 
 
-def _has_size(body: Any, size: int) -> bool:
+def _has_size(body: object, size: int) -> bool:
     return body is False or (type(body) is np.ndarray and body.shape == (size,) and body.dtype == np.float64)
 
 
-def _pack(arrays: Sequence[Array], maxima: Sequence[float] | Array) -> Any:
+def _pack(arrays: Sequence[Array], maxima: Sequence[float] | Array) -> Packed:
     flat = np.concatenate([*(array.ravel() for array in arrays), maxima], dtype=np.float64)
     return flat if np.isfinite(flat).all() else False
 
@@ -146,7 +148,7 @@ def _unpack(flat: Array, shapes: Sequence[tuple[int, ...]]) -> list[Array]:
     return arrays
 
 
-def _combine(first: Any, second: Any, summed: int) -> Any:
+def _combine(first: Packed, second: Packed, summed: int) -> Packed:
     if first is False or second is False:
         return False
     with np.errstate(over="ignore"):

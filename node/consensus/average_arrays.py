@@ -73,10 +73,10 @@ class Averages(abc.ABC):
         return
 
     @abc.abstractmethod
-    def word(self, k: int) -> Any:
+    def word(self, k: int) -> object:
         """Return the message that the group's k-th agent broadcasts."""
 
-    def told(self, k: int) -> dict[AgentId, Any]:
+    def told(self, k: int) -> dict[AgentId, float]:
         """Return the direct messages that the group's k-th agent sends, keyed by recipient."""
         return {}
 
@@ -120,7 +120,7 @@ class Ratios(Averages):
         self._parts /= self._divisors
         self._offered += self._mass
 
-    def word(self, k: int) -> Any:
+    def word(self, k: int) -> tuple[float, float]:
         pair = complex(self._offered[k])
         return pair.real, pair.imag
 
@@ -179,7 +179,7 @@ class Metropolis(Averages):
         self._squared, self._before, self._omega = metropolis.square_of(rho), x, 1.0
         self._weights: tuple[Vector, Vector] | None = None  # self-weights and edge weights
 
-    def word(self, k: int) -> Any:
+    def word(self, k: int) -> int | float:
         return int(self.edges.sizes[k]) if self._weights is None else float(self.estimate[k])
 
     def accepts(self, body: object, src: AgentId) -> bool:
@@ -224,10 +224,10 @@ class Flows(Averages):
         self._flows = self._flows + self._average[edges.owner] - self._theirs
         self.private = True
 
-    def word(self, k: int) -> Any:
+    def word(self, k: int) -> tuple[int, float]:
         return self.rounds, float(self._average[k])
 
-    def told(self, k: int) -> dict[AgentId, Any]:
+    def told(self, k: int) -> dict[AgentId, float]:
         own = self.edges.slices[k]
         return {j: f for (_, j), f in zip(self.edges.pairs[own], self._flows[own].tolist(), strict=True)}
 

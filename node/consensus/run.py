@@ -181,7 +181,7 @@ class _Averaging:
         stalled = self._monitor.progress.stalled
         return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
 
-    def stop(self, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
+    def stop(self, diameter: int, bounds: Bounds, resume: object) -> Protocol:
         """Return the stopping rule, extended by stall detection."""
         part = centre(self._part, bounds)
         return self._monitor.watch(lambda state: stopping_rule(part, diameter, state), diameter, resume)

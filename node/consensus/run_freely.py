@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 Size = tuple[int, int]
 
 
-def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
+def consensus_freely(part: AgentConfig, resume: object = None) -> Protocol:
     """Return one agent's asynchronous protocol for the consensus algorithm named in the run's shared rules.
 
     The rules are those of ``vicinal.node.consensus.run``. Discovery and the stopping rule use rounds, but the
@@ -56,7 +56,7 @@ def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     return _start(part, resume)
 
 
-def _start(part: AgentConfig, resume: Any) -> Protocol:
+def _start(part: AgentConfig, resume: object) -> Protocol:
     """Create one agent's asynchronous consensus protocol. It uses every neighbour in the configuration
     ``part``, even one that stops responding.
     """

@@ -141,7 +141,7 @@ class _CommittedAgent:
         return _judged(self.context, agents, seals, openings, accepts)
 
 
-def _bound(me: AgentId, value: Any, secret: str, context: str) -> _CommittedAgent:
+def _bound(me: AgentId, value: object, secret: str, context: str) -> _CommittedAgent:
     if not _plain(value):
         raise TypeError(f"expected None, a bool, number, text, bytes or a tuple of them, got {value!r:.100}")
     return _CommittedAgent(
@@ -167,7 +167,7 @@ def _judged(
     return RevealedValues(values, broken)
 
 
-def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
+def seal(agent: AgentId, context: str, nonce: bytes, value: object) -> bytes:
     """Return the hash that commits this agent to this value."""
     return hashlib.sha256(nonce + _text(agent, context, value)).digest()
 
@@ -177,7 +177,7 @@ def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
 _cached_seal = lru_cache(maxsize=1 << 13)(seal)
 
 
-def _text(agent: AgentId, context: str, value: Any) -> bytes:
+def _text(agent: AgentId, context: str, value: object) -> bytes:
     # Hash the repr, because it distinguishes 1, 1.0 and True, and represents every float exactly.
     return repr((context, agent, value)).encode()
 
@@ -270,7 +270,7 @@ def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say
                     fresh += entry
 
 
-def _plain(value: Any) -> bool:
+def _plain(value: object) -> bool:
     if type(value) is tuple:
         return _SCALARS.issuperset(map(type, value)) or all(map(_plain, value))
     return type(value) in _SCALARS

@@ -88,7 +88,7 @@ class ConvergecastResult:
     height: int
     behind: Mapping[AgentId, SubtreeSummary]
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the result as plain values, for snapshots."""
         values = [getattr(self, f.name) for f in fields(self)]
         behind = tuple((j, one.total, one.largest, one.agents) for j, one in self.behind.items())

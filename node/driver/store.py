@@ -200,7 +200,7 @@ class DiskStore:
             case _:
                 return None
 
-    def _read(self, name: str) -> tuple[Any, ...] | None:
+    def _read(self, name: str) -> tuple[object, ...] | None:
         """Read a file that holds one checksummed record, and return the record's content. Return None if the
         file is missing, truncated or corrupt.
         """
@@ -221,7 +221,7 @@ class DiskStore:
             return None
         return (*content, None) if version == 2 and name == "snapshot" else content
 
-    def _write(self, name: str, content: tuple[Any, ...]) -> None:
+    def _write(self, name: str, content: tuple[object, ...]) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)
@@ -259,7 +259,7 @@ class DiskStore:
         return [entry for entry in entries[1:] if all(type(payload) is bytes for payload in entry)]
 
 
-def _entry(content: tuple[Any, ...]) -> bytes:
+def _entry(content: tuple[object, ...]) -> bytes:
     data = codec.pack(content)
     return _HEAD.pack(len(data), zlib.crc32(data)) + data
 

@@ -10,7 +10,7 @@ import asyncio
 import secrets
 from collections import deque
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker import topics
 from vicinal.broker._probe import BrokerProbe, describe_size_limit
@@ -19,8 +19,9 @@ from vicinal.node.driver.states import GONE, LINGERING
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
+    from vicinal.node.process._start_message import StartMessage
     from vicinal.node.process.connection import Connection
     from vicinal.node.process.players import HostedDriver
 
@@ -45,7 +46,7 @@ class SizeMonitor:
         warn: called if the limit affects only the record, so that the run can continue.
     """
 
-    def __init__(self, start: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+    def __init__(self, start: StartMessage, warn: Callable[[str], None]) -> None:
         login = start["shared"] or start["agents"][0]["access"]
         address = Address.at(start.get("direct") or start["broker"], login["user"], login["password"])
         # Send test messages with the gmqtt client library, which notices each disconnection at once.

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node.protocol.plain import plain
 
 if TYPE_CHECKING:
     from vicinal.node.driver.agent import Agent
+    from vicinal.node.process._report_types import (
+        AgentCounters,
+        FinalReport,
+        MessageCounts,
+        ProgressReport,
+        ReportedResult,
+    )
     from vicinal.node.protocol.part import AgentConfig
 
 
-def progress(agent: Agent) -> dict[str, Any]:
+def progress(agent: Agent) -> ProgressReport:
     """Return a dict that describes an agent's progress: its state, round, latest measurements, missing
     neighbours and message counters.
     """
@@ -31,7 +38,7 @@ def progress(agent: Agent) -> dict[str, Any]:
     }
 
 
-def counts(agent: Agent) -> dict[str, Any]:
+def counts(agent: Agent) -> AgentCounters:
     """Return the agent's message and restart counters, counted since its process last started."""
     traffic = agent.traffic
     return {
@@ -48,7 +55,7 @@ def counts(agent: Agent) -> dict[str, Any]:
     }
 
 
-def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
+def counts_of(part: AgentConfig, rounds: int, private: int) -> MessageCounts:
     """Return how many messages an agent would have sent and received on a network. This is for agents that
     were simulated together in one process.
 
@@ -67,7 +74,7 @@ def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
     }
 
 
-def describe(agent: Agent) -> dict[str, Any]:
+def describe(agent: Agent) -> FinalReport:
     """Return an agent's final report: its result, active neighbours and counters."""
     return {
         "agent": agent.id,
@@ -83,7 +90,7 @@ def describe(agent: Agent) -> dict[str, Any]:
     }
 
 
-def result_of(result: Any) -> dict[str, Any]:
+def result_of(result: object) -> ReportedResult:
     """Return a protocol's result as plain data, together with the size of the agent's connected component.
     The size is the result's ``agents`` field, or None if it has no such field.
     """

@@ -30,6 +30,8 @@ from vicinal.broker.transport import Address, BrokerError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from vicinal.node.process._start_message import StartMessage
+
 # Shells and Docker report death by a signal as this offset plus the signal number.
 BY_SIGNAL = 128
 
@@ -53,7 +55,7 @@ def main(arguments: Sequence[str]) -> int:
         return 1
 
 
-async def _obey(command: Sequence[str], start: dict[str, Any], address: Address) -> int:
+async def _obey(command: Sequence[str], start: StartMessage, address: Address) -> int:
     return await _Target(command, start).obey(address)
 
 
@@ -65,7 +67,7 @@ class _Target:
         start: the child's start message.
     """
 
-    def __init__(self, command: Sequence[str], start: dict[str, Any]) -> None:
+    def __init__(self, command: Sequence[str], start: StartMessage) -> None:
         self._command, self._start = command, start
         self._process: asyncio.subprocess.Process | None = None
         self._killed = False

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker import topics
 from vicinal.broker.transport import Address, Will
@@ -35,6 +35,9 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.protocol.part import AgentConfig
+
+if TYPE_CHECKING:
+    from vicinal.node.process._start_message import BrokerLogin, HostGroupSettings, StartMessage
 
 # Seconds between two passes of the timer loop, which retransmits messages, publishes telemetry and reports
 # progress. The interval is no longer than the initial retransmission timeout. It does not slow the rounds,
@@ -95,7 +98,7 @@ class Host:
         recorded: whether telemetry acknowledgements are expected.
     """
 
-    def __init__(self, start: dict[str, Any], tell: Callable[[dict[str, Any]], None]) -> None:
+    def __init__(self, start: StartMessage, tell: Callable[[dict[str, object]], None]) -> None:
         self._tell = tell
         self.released = bool(start.get("released"))
         self.recorded = bool(start.get("recorded"))
@@ -122,13 +125,13 @@ class Host:
             self._connect(shared, [part for part, _ in parts])
         else:
             for part, access in parts:
-                self._connect(access, [part])
+                self._connect(cast("BrokerLogin", access), [part])
         self.cut(start.get("cut", ()))
         self._players = [player for _, _, players in self._connections for player in players]
         self._everybody = [(player, i) for player in self._players for i in player.agents]
         del start["agents"][1:]  # free the raw configurations, which take as much memory as the agents
 
-    def _connect(self, access: dict[str, Any], parts: list[AgentConfig]) -> None:
+    def _connect(self, access: BrokerLogin, parts: list[AgentConfig]) -> None:
         """Prepare one connection for these agents."""
         broker, run = self._start["broker"], self._start["run"]
         address = Address.at(broker, access["user"], access["password"])
@@ -167,7 +170,9 @@ class Host:
         switchboard = Dispatcher(parts[0].voice, [player.driver for player in players])
         self._connections.append((connection, switchboard, players))
 
-    def _party(self, together: dict[str, Any], parts: list[AgentConfig], connection: Connection) -> HostGroup:
+    def _party(
+        self, together: HostGroupSettings, parts: list[AgentConfig], connection: Connection
+    ) -> HostGroup:
         """Create a group that steps all agents of this process together and communicates as a single network
         node.
         """

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from typing import Protocol as Interface
 
 from vicinal.node.consensus.counters import counters
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence, Set
 
     from vicinal.node.driver.agent import Agent
+    from vicinal.node.process._report_types import AgentCounters, FinalReport, ProgressReport
     from vicinal.node.protocol import AgentConfig, Protocol
     from vicinal.node.protocol.block import BlockMessages
     from vicinal.node.protocol.part import AgentId
@@ -50,15 +51,15 @@ class HostedDriver(Interface):
         """
         ...
 
-    def progress(self, agent: AgentId) -> dict[str, Any]:
+    def progress(self, agent: AgentId) -> ProgressReport:
         """Return an agent's current state, round, latest measurements and message counters."""
         ...
 
-    def counts(self, agent: AgentId) -> dict[str, Any]:
+    def counts(self, agent: AgentId) -> AgentCounters:
         """Return an agent's message counters."""
         ...
 
-    def describe(self, agent: AgentId) -> dict[str, Any]:
+    def describe(self, agent: AgentId) -> FinalReport:
         """Return a finished agent's result, active neighbours and message counters."""
         ...
 
@@ -83,15 +84,15 @@ class SingleAgent:
         """Return the links between agents unchanged, since each agent is its own network node."""
         return agents
 
-    def progress(self, agent: AgentId) -> dict[str, Any]:
+    def progress(self, agent: AgentId) -> ProgressReport:
         """Return the agent's current state, round, latest measurements and message counters."""
         return progress(self.driver)
 
-    def counts(self, agent: AgentId) -> dict[str, Any]:
+    def counts(self, agent: AgentId) -> AgentCounters:
         """Return the agent's message counters."""
         return counts(self.driver)
 
-    def describe(self, agent: AgentId) -> dict[str, Any]:
+    def describe(self, agent: AgentId) -> FinalReport:
         """Return the finished agent's result, active neighbours and message counters."""
         return describe(self.driver)
 
@@ -140,7 +141,7 @@ class HostGroup:
         """The ids of all agents in this process, sorted."""
         return tuple(self._members)
 
-    def protocol(self, own: AgentConfig, resume: Any) -> Protocol:
+    def protocol(self, own: AgentConfig, resume: object) -> Protocol:
         """Create one protocol that runs all agents of this process and exchanges their messages with other
         processes. The configuration ``own`` lists the neighbouring processes.
         """
@@ -183,7 +184,7 @@ class HostGroup:
         for telemetry in self.telemetry.values():
             telemetry.begin(epoch)
 
-    def progress(self, agent: AgentId) -> dict[str, Any]:
+    def progress(self, agent: AgentId) -> ProgressReport:
         """Return one agent's progress. Its state and round are those of the whole group."""
         driver, abroad = self.driver, self._abroad.get(agent, ())
         suspects = driver.suspects()
@@ -203,17 +204,19 @@ class HostGroup:
             **self.counts(agent),
         }
 
-    def counts(self, agent: AgentId) -> dict[str, Any]:
+    def counts(self, agent: AgentId) -> AgentCounters:
         """Return one agent's message counters, as if it had sent its own messages. The group's bytes,
         retransmissions and dropped messages are attributed to the agent with the smallest id.
         """
         rounds = self._ended.rounds.get(agent, 0) if self._ended else self.driver.round
         own = counts(self.driver)
         if agent != self._first:
-            own.update(sent_bytes=0, received_bytes=0, resent=0, rejected={}, restarted_by={})
+            own.update(
+                {"sent_bytes": 0, "received_bytes": 0, "resent": 0, "rejected": {}, "restarted_by": {}}
+            )
         return {**own, **counts_of(self._members[agent], rounds, self._private[agent])}
 
-    def describe(self, agent: AgentId) -> dict[str, Any]:
+    def describe(self, agent: AgentId) -> FinalReport:
         """Return a finished agent's result, active neighbours and message counters."""
         ended, driver = self._ended, self.driver
         absent = self._absent(agent)

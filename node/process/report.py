@@ -54,7 +54,7 @@ _PROGRESS: Mapping[str, type | tuple[type, ...]] = {
 }
 
 
-def pack(what: str, content: Mapping[str, Any]) -> bytes:
+def pack(what: str, content: Mapping[str, object]) -> bytes:
     """Encode an agent's progress, result or failure for publishing; ``read`` is the inverse.
 
     Args:
@@ -82,7 +82,7 @@ def read(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
     raise Malformed("report", f"{agent}: not a report of version {VERSION}")
 
 
-def _finite(content: Mapping[Any, Any]) -> bool:
+def _finite(content: Mapping[object, object]) -> bool:
     try:
         return codec.finite(content)
     except ValueError:  # nested too deeply
@@ -122,9 +122,9 @@ def _sound(what: str, content: Mapping[Any, Any], agent: str) -> bool:
     return False
 
 
-def _typed(content: Mapping[Any, Any], types: Mapping[str, type | tuple[type, ...]]) -> bool:
+def _typed(content: Mapping[object, object], types: Mapping[str, type | tuple[type, ...]]) -> bool:
     return all(name in content and isinstance(content[name], kind) for name, kind in types.items())
 
 
-def _counts(counted: Mapping[Any, Any]) -> bool:
+def _counts(counted: Mapping[object, object]) -> bool:
     return all(type(what) is str and type(count) is int for what, count in counted.items())

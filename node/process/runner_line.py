@@ -15,7 +15,7 @@ import json
 import os
 import signal
 import traceback
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
@@ -25,6 +25,8 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Coroutine
+
+    from vicinal.node.process._start_message import StartMessage
 
 # An agent process drops its progress reports while more than this many bytes are still waiting to be sent to
 # the runner.
@@ -37,7 +39,7 @@ async def _serve(control: socket.socket) -> int:
     """Wait for the start message, run the agents and report to the runner. Return the exit code."""
     reader, writer = await asyncio.open_connection(sock=control, limit=LINE_LIMIT)
 
-    def tell(message: dict[str, Any]) -> None:
+    def tell(message: dict[str, object]) -> None:
         # Drop progress reports if the runner stops reading, so that the buffer stays bounded.
         full = writer.transport.get_write_buffer_size() > TELL_LIMIT and message["type"] == "progress"
         if not writer.is_closing() and not full:
@@ -70,7 +72,7 @@ async def _serve(control: socket.socket) -> int:
     playing: asyncio.Task[None] | None = None
     host: Host | None = None
     try:
-        host = Host(start, tell)
+        host = Host(cast("StartMessage", start), tell)
         # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.leave)
         playing = asyncio.create_task(host.play(), name="play")
@@ -104,7 +106,7 @@ async def _serve(control: socket.socket) -> int:
         writer.close()
 
 
-def _encode_numpy(value: object) -> Any:
+def _encode_numpy(value: object) -> object:
     """Convert a NumPy array or scalar in a protocol's result to JSON data."""
     if isinstance(value, np.ndarray | np.generic):
         return value.tolist()
@@ -116,7 +118,7 @@ def main(control: socket.socket) -> int:
     return run(_serve(control))
 
 
-def run(serving: Coroutine[Any, Any, int]) -> int:
+def run(serving: Coroutine[object, object, int]) -> int:
     """Run an agent process's main coroutine, with less frequent garbage collection and on uvloop if it is
     enabled.
     """

@@ -26,7 +26,7 @@ import sys
 import threading
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.broker import topics
 from vicinal.broker.mqtt import make_transport
@@ -39,6 +39,8 @@ from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from vicinal.node.process._start_message import StartMessage
 
 # Published progress and results can be lost, so they are published again every REPEAT seconds. A process with
 # many agents uses a longer interval, of at most SELDOM seconds. That is still well below the time after which
@@ -113,7 +115,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def read(path: Path) -> dict[str, Any]:
+def read(path: Path) -> StartMessage:
     """Read the start message, the JSON object that configures this process's agents and broker connection.
 
     Raises:
@@ -128,7 +130,7 @@ def read(path: Path) -> dict[str, Any]:
     if not isinstance(start, dict) or (missing := _KEYS - set(start)):
         found = f"missing keys {sorted(missing)}" if isinstance(start, dict) else "not an object"
         raise BadPart(f"part file {path}: {found}; expected a start message, as `vicinal compose` writes it")
-    return start
+    return cast("StartMessage", start)
 
 
 class Standalone:
@@ -144,7 +146,7 @@ class Standalone:
     """
 
     def __init__(
-        self, start: dict[str, Any], alive: Path | None, cuts: Path | None = None, *, stay: bool, quiet: bool
+        self, start: StartMessage, alive: Path | None, cuts: Path | None = None, *, stay: bool, quiet: bool
     ) -> None:
         self._start, self._alive, self._cuts, self._stay, self._quiet = start, alive, cuts, stay, quiet
         self._results: dict[str, bytes] = {}

@@ -5,7 +5,7 @@ snapshot.
 from __future__ import annotations
 
 import inspect
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,7 +18,7 @@ def add_resume(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
     a config, the wrapper ignores the snapshot; otherwise the protocol is returned unchanged.
     """
 
-    def from_start(config: AgentConfig, resume: Any = None) -> Protocol:
+    def from_start(config: AgentConfig, resume: object = None) -> Protocol:
         # Ignore the snapshot `resume`. No snapshots are saved for a protocol that runs inside `yield from`,
         # so a restarted agent recovers by replaying its message log instead.
         return (yield from protocol(config))

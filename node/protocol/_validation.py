@@ -18,13 +18,13 @@ _SHORT = reprlib.Repr()
 _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 4, 70, 70
 
 
-def show(body: Any) -> str:
+def show(body: object) -> str:
     """Return a message body as one short line."""
     return " ".join(_SHORT.repr(body).split())[:300]
 
 
 def find_rejection(
-    say: Say, receiver: AgentId, round_: int, sender: AgentId, body: Any, *, direct: bool = False
+    say: Say, receiver: AgentId, round_: int, sender: AgentId, body: object, *, direct: bool = False
 ) -> str | None:
     """Validate a received body. Return a description of the rejection, or None if the body is valid.
 

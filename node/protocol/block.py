@@ -167,7 +167,7 @@ def one_by_one(
         says, changed = following, news
 
 
-def _transmit(say: Say, body: Any, sender: AgentId, round_: int) -> Any:
+def _transmit(say: Say, body: object, sender: AgentId, round_: int) -> object:
     """Return a body as it would arrive over a network. Errors name the sender, the round and the body."""
     try:
         return as_received(body)
@@ -178,7 +178,7 @@ def _transmit(say: Say, body: Any, sender: AgentId, round_: int) -> Any:
 
 
 def _validate(
-    say: Say, receiver: AgentId, round_: int, heard: Heard, arriving: Mapping[AgentId, Any]
+    say: Say, receiver: AgentId, round_: int, heard: Heard, arriving: Mapping[AgentId, object]
 ) -> None:
     """Raise AgentError if the receiver's validators reject a message from an agent in the same group.
     Messages from other agents are validated when they arrive over the network.

@@ -68,7 +68,9 @@ class AsynchronousPlan(Generic[T]):
     unpack: Callable[[Any], T]
 
 
-def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None) -> Protocol:
+def free_run(
+    plan: AsynchronousPlan[T], part: AgentConfig, resume: tuple[object, object, object] | None = None
+) -> Protocol:
     """Run the set-up, then the main protocol until all agents stop, and return the result.
 
     The set-up and the stopping rule receive exactly the messages that they would receive in rounds mode. All
@@ -87,7 +89,7 @@ def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None)
     )
 
 
-def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | None = None) -> Protocol:
+def _keeping_rounds(plan: AsynchronousPlan[T], resume: tuple[int, Any, Any] | None = None) -> Protocol:
     """Run the set-up protocol that precedes the main computation, and then the stopping rule. Together
     they form one endless sequence of rounds.
     """
@@ -123,7 +125,7 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
         round_ += 1
 
 
-def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = None) -> Protocol:
+def _working(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any] | None = None) -> Protocol:
     """Send empty messages until the preparatory (set-up) protocol has finished, then run the main
     protocol.
     """

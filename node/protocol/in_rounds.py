@@ -7,7 +7,7 @@ the driver provides none, so that a round-based stopping rule can end an asynchr
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.node.protocol import Accepts, Heard, Say
 
@@ -17,17 +17,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Factory, Protocol
     from vicinal.node.protocol.part import AgentId
 
+T = TypeVar("T")
 Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
 
 
-def newest(old: Any, new: Any) -> Any:
+def newest(old: T, new: T) -> T:
     """Return the newer of two estimates. An asynchronous agent may produce several estimates during one round
     of the ``windows`` stopping rule, which uses only the latest.
     """
     return new
 
 
-def throughout(old: Any, new: Any) -> bool:
+def throughout(old: object, new: object) -> bool:
     """Return whether both convergence flags, ``old`` and ``new``, are set. An asynchronous agent may take
     several steps during one round of the ``counters`` stopping rule. It counts as converged in that round
     only if it had converged at every step.
@@ -115,12 +116,12 @@ def in_rounds(
         generator.close()
 
 
-def _is_round(told: Any, src: AgentId) -> bool:
+def _is_round(told: object, src: AgentId) -> bool:
     return type(told) is int and told >= 0
 
 
 def _accepts(round_: int, inner: Accepts | None) -> Accepts:
-    def accepts(body: Any, src: AgentId) -> bool:
+    def accepts(body: object, src: AgentId) -> bool:
         if type(body) is not tuple or len(body) != 3 or type(body[0]) is not int:
             return False
         match body[0] - round_:

@@ -153,7 +153,7 @@ class _Group:
         self._border = sorted({*self._heard, *(i for near in self.readers.values() for i in near)})
         self._go_on(lambda: next(block))
 
-    def words(self) -> tuple[Any, ...]:
+    def words(self) -> tuple[object, ...]:
         """Return this round's broadcasts for agents in other processes, as the message kind and a tuple of
         (sender, body) pairs.
 
@@ -165,7 +165,7 @@ class _Group:
             return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
         return self.spoken.kind, bodies
 
-    def told(self) -> Iterator[tuple[AgentId, AgentId, Any]]:
+    def told(self) -> Iterator[tuple[AgentId, AgentId, object]]:
         """Yield (sender, receiver, body) for each direct message to an agent in another process."""
         for i, say in self.says.items():
             for j, word in say.to.items():
@@ -208,7 +208,7 @@ def _accepts(
     playing: Sequence[_Group],
     homes: Mapping[AgentId, AgentId],
     stopping: Accepts | None,
-    body: Any,
+    body: object,
     host: AgentId,
 ) -> bool:
     """Validate the bundle of agent broadcasts that another process has sent. Each local agent must find a
@@ -241,7 +241,7 @@ def _accepts(
     return stopping is None or stopping(body[1], host)
 
 
-def _readable(group: _Group, src: AgentId, word: Any) -> bool:
+def _readable(group: _Group, src: AgentId, word: object) -> bool:
     # The last validator that accepted the message. Receivers often share a validator, so this avoids running
     # it again.
     passed = None
@@ -254,7 +254,7 @@ def _readable(group: _Group, src: AgentId, word: Any) -> bool:
 
 
 def _accepts_told(
-    playing: Sequence[_Group], homes: Mapping[AgentId, AgentId], told: Any, host: AgentId
+    playing: Sequence[_Group], homes: Mapping[AgentId, AgentId], told: object, host: AgentId
 ) -> bool:
     """Return whether every direct message from another process passes the validator of the local agent that
     it addresses.

@@ -6,7 +6,10 @@ import copy
 import functools
 from dataclasses import fields, is_dataclass
 from itertools import chain
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from _typeshed import DataclassInstance
 
 _LEAVES = frozenset((type(None), bool, int, float, str, bytes))
 
@@ -36,5 +39,5 @@ def plain(value: Any) -> Any:
 
 
 @functools.cache
-def _names(kind: Any) -> tuple[str, ...]:
+def _names(kind: type[DataclassInstance]) -> tuple[str, ...]:
     return tuple(field.name for field in fields(kind))

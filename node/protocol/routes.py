@@ -5,7 +5,7 @@ it.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
+
+# The fields of ``Routes`` in order, with the distances and next hops listed in the order of the agents.
+PackedRoutes = tuple[str, tuple[str, ...], tuple[int, ...], tuple[str, ...], int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +49,14 @@ class Routes:
         exponents.flags.writeable = False
         object.__setattr__(self, "_exponents", exponents)
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> PackedRoutes:
         """Return the routing table as plain tuples; ``unpack`` is the inverse."""
         distances = tuple(self.distance[r] for r in self.agents)
         hops = tuple(self.hop[r] for r in self.agents)
         return (self.me, self.agents, distances, hops, self.echo, self.diameter)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> Routes:
+    def unpack(cls, values: PackedRoutes) -> Routes:
         """Rebuild a routing table from the output of ``pack``."""
         me, agents, distances, hops, echo, diameter = values
         return cls(

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 class Shape(Protocol):
     """A validator that returns whether a value has the expected structure."""
 
-    def __call__(self, value: Any, src: str = "", /) -> bool: ...
+    def __call__(self, value: object, src: str = "", /) -> bool: ...
 
 
 def exactly(kind: type) -> Shape:
@@ -57,7 +57,7 @@ def row(*shapes: Callable[[Any], bool]) -> Shape:
     """
     count, numbered = len(shapes), tuple(enumerate(shapes))
 
-    def fits(value: Any, src: str = "") -> bool:
+    def fits(value: object, src: str = "") -> bool:
         if type(value) is not tuple or len(value) != count:
             return False
         for k, shape in numbered:  # noqa: SIM110  # all() is slower, and this runs for every message
@@ -73,7 +73,7 @@ def many(shape: Callable[[Any], bool], least: int = 0, most: int = sys.maxsize) 
     ``shape``.
     """
 
-    def fits(value: Any, src: str = "") -> bool:
+    def fits(value: object, src: str = "") -> bool:
         if type(value) is not tuple or not least <= len(value) <= most:
             return False
         for piece in value:  # noqa: SIM110  # all() is slower, and this runs for every message

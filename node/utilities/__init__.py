@@ -77,7 +77,7 @@ def build(spec: Mapping[str, Any]) -> Utility:
     return made
 
 
-def _bounded(spec: Mapping[str, Any]) -> BoundedUtility:
+def _bounded(spec: Mapping[str, object]) -> BoundedUtility:
     inner = build({key: value for key, value in spec.items() if key not in ("floor", "ceiling")})
     low = np.asarray(spec.get("floor", [-np.inf] * inner.goods), dtype=np.float64)
     high = np.asarray(spec.get("ceiling", [np.inf] * inner.goods), dtype=np.float64)

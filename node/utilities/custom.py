@@ -6,7 +6,7 @@ point that the inversion visits. See docs/utilities.md.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
@@ -85,7 +85,7 @@ class Custom:
         self._proposes = callable(getattr(user, "demand", None))
 
     @classmethod
-    def make(cls, name: str, parameters: Mapping[str, Any], goods: int) -> Custom:
+    def make(cls, name: str, parameters: Mapping[str, object], goods: int) -> Custom:
         """Import ``module:Class`` and construct it with these parameters; lists of numbers become arrays.
 
         Raises:
@@ -205,12 +205,12 @@ class Custom:
         h = h.reshape(self.goods, self.goods)
         return np.asarray(0.5 * (h + h.T))
 
-    def _call(self, method: str, *arguments: Vector) -> Any:
+    def _call(self, method: str, *arguments: Vector) -> object:
         # Suppress NumPy's warnings, because callers detect overflow from the result.
         with np.errstate(all="ignore"):
             return getattr(self._user, method)(*arguments)
 
-    def _vector(self, method: str, result: Any, argument: Vector) -> Vector:
+    def _vector(self, method: str, result: object, argument: Vector) -> Vector:
         """Validate the result of a user's method and copy it to a float64 array with one entry per good."""
         v = np.array(result, dtype=np.float64)
         if v.size != self.goods or v.ndim > 1:
@@ -243,7 +243,7 @@ def _bounds(user: UserUtility, goods: int, separable: bool, name: str) -> tuple[
     return lowest, highest
 
 
-def _argument(value: Any) -> Any:
+def _argument(value: object) -> object:
     """Convert a list of numbers to an array, and return any other value unchanged."""
     if not isinstance(value, list | tuple) or not value:
         return value

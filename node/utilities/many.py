@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.node.utilities.utility import Utility
 
 
-def _join_quadratics(specs: Collection[Mapping[str, Any]]) -> Quadratic | None:
+def _join_quadratics(specs: Collection[Mapping[str, object]]) -> Quadratic | None:
     """Combine n agents' quadratic utilities, each over K goods, into a single utility over n * K goods.
 
     One array operation on the result then serves all agents. Return None unless all utilities are valid,

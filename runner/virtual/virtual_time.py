@@ -93,7 +93,7 @@ def run_virtual(
         if agent.id not in world.lost:
             lives.restarted(agent.id)
         elif agent.conversation.finished:
-            reports[agent.id] = describe(agent)
+            reports[agent.id] = dict(describe(agent))
 
     free = any(part.free for part in parts.values())
     world = World(
@@ -118,7 +118,7 @@ def run_virtual(
         nonlocal watched_at
         if watch is not None:
             for name, agent in world.agents.items():
-                watch(name, progress(agent))
+                watch(name, dict(progress(agent)))
         watched_at = time.monotonic()
 
     def over() -> bool:
@@ -154,7 +154,7 @@ def run_virtual(
         record.close()
     for name, agent in world.agents.items():
         lives.heard(name, counts(agent))
-        reports[name] = describe(agent)
+        reports[name] = dict(describe(agent))
     if roll is not None:
         roll.left, roll.died, roll.joined = world.roll.left, world.roll.died, world.roll.joined
         roll.accounts = {name: lives.total(name) for name in sorted(world.lost)}

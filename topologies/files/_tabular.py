@@ -10,7 +10,7 @@ import re
 import unicodedata
 import warnings
 import zipfile
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import listed, shown
 from vicinal.topologies.files.amounts import _marks
@@ -22,6 +22,8 @@ from vicinal.topologies.text import _decode_or_guess, decode
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
+
+    from openpyxl.worksheet._read_only import ReadOnlyWorksheet
 
     from vicinal.topologies.files.cells import Rows
 
@@ -117,7 +119,7 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
         raise Unreadable(f"not a valid .xlsx workbook: {error}") from error
 
 
-def _convert_sheet(values: Any, formulas: Any) -> str:
+def _convert_sheet(values: ReadOnlyWorksheet, formulas: ReadOnlyWorksheet) -> str:
     # Ignore the worksheet's stored size. Some programs write a wrong one, which would cut off rows.
     values.reset_dimensions()
     formulas.reset_dimensions()

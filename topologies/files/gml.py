@@ -90,7 +90,7 @@ def _line(text: str, match: re.Match[str]) -> int:
     return text.count("\n", 0, match.start()) + 1
 
 
-def _one(table: Any, key: str) -> str | None:
+def _one(table: object, key: str) -> str | None:
     """Return the value of ``key`` in a parsed GML block, or None if there is none.
 
     Nested blocks are ignored. If the key is repeated, its last value is returned.
@@ -99,7 +99,7 @@ def _one(table: Any, key: str) -> str | None:
     return next((value for value in reversed(values) if isinstance(value, str)), None)
 
 
-def _needed(table: Any, key: str, what: str) -> str:
+def _needed(table: object, key: str, what: str) -> str:
     value = _one(table, key)
     if value is None:
         raise Unreadable(f"{what} without {key}")

@@ -38,7 +38,7 @@ def read(text: str) -> GraphData:
     return _node_link(data, directed)
 
 
-def _node_link(data: Mapping[str, Any], directed: bool | None) -> GraphData:
+def _node_link(data: Mapping[str, object], directed: bool | None) -> GraphData:
     """Read node-link data, with the edges under ``links`` or ``edges``.
 
     In older d3 files, nodes have no ids and links refer to them by index.
@@ -68,7 +68,7 @@ def _node_link(data: Mapping[str, Any], directed: bool | None) -> GraphData:
     return sheet
 
 
-def _end(link: Any, key: str, position: int) -> str:
+def _end(link: object, key: str, position: int) -> str:
     if isinstance(link, list) and len(link) >= 2:
         return _scalar(link[position])
     if not isinstance(link, dict) or key not in link:
@@ -78,7 +78,7 @@ def _end(link: Any, key: str, position: int) -> str:
     return _scalar(end["id"] if isinstance(end, dict) and "id" in end else end)
 
 
-def _adjacency(data: Mapping[str, Any], directed: bool | None) -> GraphData:
+def _adjacency(data: Mapping[str, object], directed: bool | None) -> GraphData:
     nodes, rows = data.get("nodes"), data["adjacency"]
     if not isinstance(nodes, list) or not isinstance(rows, list) or len(nodes) != len(rows):
         raise Unreadable("adjacency is not as long as the list of nodes")
@@ -92,7 +92,7 @@ def _adjacency(data: Mapping[str, Any], directed: bool | None) -> GraphData:
     return sheet
 
 
-def _cytoscape(elements: Any, directed: bool | None) -> GraphData:
+def _cytoscape(elements: object, directed: bool | None) -> GraphData:
     if isinstance(elements, dict):
         nodes, edges = elements.get("nodes"), elements.get("edges", [])
         elements = [*nodes, *edges] if isinstance(nodes, list) and isinstance(edges, list) else None
@@ -112,7 +112,7 @@ def _cytoscape(elements: Any, directed: bool | None) -> GraphData:
     return sheet
 
 
-def _tree(data: Mapping[str, Any]) -> GraphData:
+def _tree(data: Mapping[str, object]) -> GraphData:
     """Read a tree from nested JSON objects that list their ``children``. Nodes without ids, as in d3
     hierarchies, are numbered.
     """
@@ -137,17 +137,17 @@ def _of(table: Any, key: str) -> Any:
     return table[key]
 
 
-def _label(node: Any) -> str | None:
+def _label(node: object) -> str | None:
     texts = (node.get(key) for key in ("label", "name", "title")) if isinstance(node, dict) else ()
     return next((text for text in texts if isinstance(text, str)), None)
 
 
-def _capacity(link: Any) -> str | None:
+def _capacity(link: object) -> str | None:
     value = link.get("capacity") if isinstance(link, dict) else None
     return None if value is None else str(value)
 
 
-def _scalar(value: Any) -> str:
+def _scalar(value: object) -> str:
     if isinstance(value, list) and value and all(isinstance(part, str | int | float) for part in value):
         return str(tuple(value))  # networkx writes tuples, such as the nodes of a grid, as lists
     if isinstance(value, bool) or not isinstance(value, str | int):

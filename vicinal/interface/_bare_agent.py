@@ -23,7 +23,7 @@ class ReturnValue(AgentResult):
     value: Any
 
 
-def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
+def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
     """Run the user's protocol function, named in ``config.rules``, for one agent. The function receives a
     configuration with the private input and the public parameters that the user supplied.
     """

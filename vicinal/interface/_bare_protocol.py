@@ -5,7 +5,7 @@ it and use it in parameter sweeps.
 from __future__ import annotations
 
 import inspect
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 import numpy as np
 from pydantic import Field, JsonValue
@@ -63,7 +63,7 @@ class BareProtocol(Mechanism):
         problem = _find_problem(game.rules["function"])
         return None if problem is None else Precheck(refuse=f"mechanism.function: {problem}")
 
-    def judge(self, run: FinishedRun) -> dict[str, Any]:
+    def judge(self, run: FinishedRun) -> dict[str, object]:
         rows = [_defaults.flatten(result["value"]) or [] for result in run.results.values()]
         if not all(rows) or len(set(map(len, rows))) > 1:
             return {}

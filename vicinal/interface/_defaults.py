@@ -46,12 +46,12 @@ def collect_columns(columns: Iterable[Column], run: FinishedRun) -> dict[str, An
     return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}
 
 
-def _to_lists(value: Any) -> Any:
+def _to_lists(value: object) -> object:
     """Convert a value to JSON and back, so that its types are the same in every execution mode."""
     return json.loads(json.dumps(value, default=lambda array: array.tolist()))
 
 
-def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, Any]:
+def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, object]:
     """Compare the run's welfare with the optimal welfare, if the environment defines an optimal allocation.
 
     The comparison uses welfare and not amounts, because several allocations are optimal when agents tie.
@@ -109,7 +109,7 @@ def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
         yield Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded", each="entry")
 
 
-def flatten(value: Any) -> list[float] | None:
+def flatten(value: object) -> list[float] | None:
     """Return the numbers in a number or a nested sequence, or None if it contains anything else."""
     if isinstance(value, int | float):
         return [float(value)]

@@ -57,10 +57,10 @@ class PrivateInputs(Environment):
         inputs: dict[AgentId, PrivateInput] = {i: {"value": _validate(adapter, i, values[i])} for i in graph}
         return mechanism._prepare_inputs(spec, inputs) if isinstance(mechanism, DirectMechanism) else inputs
 
-    def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, object]:
         return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         return super().described({"value": own["value"]})
 
     def optimum(self, game: Game) -> Amounts | None:

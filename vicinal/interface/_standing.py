@@ -88,7 +88,7 @@ class StandingAdapter:
     # The public half.
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         """Fill in the keys that a network file's ``[environment]`` table needs to pass scenario
         validation.
         """
@@ -103,7 +103,7 @@ class StandingAdapter:
             self.mechanism.rules(self.spec), self.mechanism.plugin_hooks.protocols["rounds"], free=False
         )
 
-    def describe_terms(self) -> dict[str, Any]:
+    def describe_terms(self) -> dict[str, object]:
         """Return the environment's public settings. All members that take part in a decision must agree on
         these settings, as well as on the mechanism's rules.
         """
@@ -150,7 +150,7 @@ class StandingAdapter:
 
     # The private half.
 
-    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         """Return the user's classes and functions that would receive this unvalidated private input. The
         result maps each key that names such code to its ``module:name``.
         """
@@ -167,7 +167,7 @@ class StandingAdapter:
             base = {key: base[key] for key in self.common_keys if key in base}
         return {**base, **update}
 
-    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         """Validate and return a member's private input. This method must not read files, and may import
         only the code that ``list_classes`` returns.
         """
@@ -184,7 +184,7 @@ class StandingAdapter:
 
     # Helpers for subclasses.
 
-    def vary(self, changes: Mapping[str, Any]) -> Scenario:
+    def vary(self, changes: Mapping[str, object]) -> Scenario:
         """Return a validated copy of the scenario with ``changes`` applied. ``changes`` maps dotted keys
         to new values.
         """
@@ -217,7 +217,7 @@ class StandingAdapter:
 
 
 def check_keys(
-    values: Mapping[str, Any], required: Collection[str], optional: Collection[str] = (), within: str = ""
+    values: Mapping[str, object], required: Collection[str], optional: Collection[str] = (), within: str = ""
 ) -> None:
     """Raise ``Invalid`` if a private input has an unknown key or lacks a required one. If ``values`` is a
     table nested in the input, ``within`` names it for the error message.
@@ -235,7 +235,7 @@ def check_keys(
             raise invalid(prefix + key_path([key]), "missing", "a value")
 
 
-def read_choice(values: Mapping[str, Any], key: str, choices: Sequence[Any]) -> int:
+def read_choice(values: Mapping[str, object], key: str, choices: Sequence[object]) -> int:
     """Return the index of ``values[key]`` in ``choices``. Raise ``Invalid`` if that value is not among the
     choices, or if ``key`` is not the only key in ``values``.
     """

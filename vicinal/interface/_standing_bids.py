@@ -26,7 +26,7 @@ NOT_CONVERGED = "the mechanism did not converge"
 
 
 def run_mechanism(
-    config: AgentConfig, number: int, rules: Mapping[str, Any], private: Mapping[str, Any]
+    config: AgentConfig, number: int, rules: Mapping[str, object], private: Mapping[str, object]
 ) -> Protocol:
     """Run the mechanism's protocol with the other members that take part in a decision, and return this
     member's result. ``rules`` selects the protocol.
@@ -124,6 +124,6 @@ def judge_accuracy(error: float, payments: float, allowed: float, *, converged: 
     return Verdict(tuple(faults), {"error": error, "payments": payments})
 
 
-def take_fingerprint(*data: Any) -> str:
+def take_fingerprint(*data: object) -> str:
     """Return a hash of JSON data."""
     return hashlib.sha256(json.dumps(data, sort_keys=True).encode()).hexdigest()

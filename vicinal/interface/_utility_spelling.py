@@ -4,7 +4,7 @@ quadratic utility, or ``w`` and ``s`` for a logarithmic one.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 PARAMETERS = {"quadratic": {"theta", "sigma"}, "log": {"w", "s"}}
 
 
-def infer_family(utility: Mapping[str, Any]) -> Any:
+def infer_family(utility: Mapping[str, object]) -> object:
     """Return the functional form of a utility, such as quadratic. Use its ``family`` key if present, and
     otherwise infer the form from the parameter names. Return None if they match no form.
     """

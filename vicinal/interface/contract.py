@@ -7,7 +7,7 @@ arrays with one column per good (K) or feature (P). ``vicinal.mechanisms.game.pl
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -53,7 +53,7 @@ class Contract(Protocol[View]):
         """Return the agent's first message."""
         ...
 
-    def accepts(self, body: Any, src: AgentId) -> bool:
+    def accepts(self, body: object, src: AgentId) -> bool:
         """Return whether ``body`` is a valid message from neighbour ``src``."""
         ...
 

@@ -38,7 +38,7 @@ class DeviationModel(Plugin):
         """Return each agent's payoff as a function of its strategy, with the others' last messages fixed."""
         raise NotImplementedError
 
-    def naive(self, game: Game, liars: Mapping[AgentId, Any]) -> Mapping[AgentId, float]:
+    def naive(self, game: Game, liars: Mapping[AgentId, object]) -> Mapping[AgentId, float]:
         """Return the deviating agents' payoffs under a naive allocation rule, as a baseline that lacks the
         mechanism's incentives. Return an empty mapping if the mechanism defines no baseline.
         """

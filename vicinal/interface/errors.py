@@ -6,7 +6,7 @@ import json
 import math
 import re
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.nearest import did_you_mean as did_you_mean
 
@@ -88,7 +88,7 @@ def key_path(keys: Iterable[str | int]) -> str:
     return path
 
 
-def shown(value: Any) -> str:
+def shown(value: object) -> str:
     """Format a value for an error message: in the file's syntax, shortened, and without URL credentials."""
     if isinstance(value, float) and not math.isfinite(value):
         return "nan" if math.isnan(value) else ("inf" if value > 0 else "-inf")

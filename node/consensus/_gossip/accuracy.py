@@ -16,6 +16,8 @@ from vicinal.node.protocol import Say
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
 
+    from numpy.typing import ArrayLike
+
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 
@@ -136,7 +138,7 @@ class SpreadTest:
         self.state = (window + 1, best, since, converged, stalled)
 
 
-def norm(values: Any) -> float:
+def norm(values: ArrayLike) -> float:
     """Return the Euclidean norm, without overflow and independently of the BLAS library."""
     sizes = np.abs(values)
     largest = float(sizes.max()) or 1.0

@@ -9,7 +9,7 @@ Arrays are never modified in place, because lockstep runs deliver them by refere
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import numpy as np
 
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Vector
 
+Message = TypeVar("Message")
+
 
 def array_of(*shape: int) -> shapes.Shape:
     """Return a validator for arrays of this shape that can be added without overflow."""
@@ -30,7 +32,7 @@ def array_of(*shape: int) -> shapes.Shape:
     )
 
 
-class Mixer(ABC):
+class Mixer(ABC, Generic[Message]):
     """The base class for one agent's part in a distributed averaging iteration.
 
     Attributes:
@@ -52,28 +54,28 @@ class Mixer(ABC):
         return array
 
     @abstractmethod
-    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Message]:
         """Begin an averaging step, and return the message for each recipient."""
 
     @abstractmethod
-    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+    def receive(self, messages: Mapping[AgentId, Message]) -> None:
         """Complete the averaging step by merging the neighbours' messages into this agent's state."""
 
 
-class PushSum(Mixer):
+class PushSum(Mixer["Vector"]):
     """Ratio consensus (push-sum) for rounds without message loss. In each round, an agent splits its values
     and weight equally between itself and its recipients.
     """
 
-    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Vector]:
         self.mass = self.mass / (1 + len(targets))
         return dict.fromkeys(targets, self.mass)
 
-    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+    def receive(self, messages: Mapping[AgentId, Vector]) -> None:
         self.mass = sum(messages.values(), self.mass)
 
 
-class RunningSums(Mixer):
+class RunningSums(Mixer["Vector"]):
     """Ratio consensus (push-sum) for asynchronous agents, which tolerates lost messages by sending running
     totals. For each neighbour, an agent stores the total sent (None before the first send) and the total
     received.
@@ -81,7 +83,7 @@ class RunningSums(Mixer):
 
     broadcasts = False
 
-    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Vector]:
         # Each step gives part of this agent's weight to its neighbours. Stop giving when little is left.
         # Otherwise the weight of an agent that receives nothing would shrink until rounding errors dominate
         # its estimate.
@@ -92,14 +94,14 @@ class RunningSums(Mixer):
                 self.links[j] = (self.mass if sent is None else sent + self.mass, received)
         return {j: sent for j, (sent, _) in self.links.items() if sent is not None}
 
-    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+    def receive(self, messages: Mapping[AgentId, Vector]) -> None:
         for j, total in messages.items():
             sent, received = self.links.get(j, (None, self._zero))
             self.mass = self.mass + (total - received)
             self.links[j] = (sent, total)
 
 
-class Metropolis(Mixer):
+class Metropolis(Mixer["tuple[int, Vector]"]):
     """Metropolis averaging on a graph that may change in every round. An edge counts only if both of its
     agents send on it, and its weight depends on their degrees in that round.
     """
@@ -107,18 +109,18 @@ class Metropolis(Mixer):
     def _validator(self, array: shapes.Shape) -> shapes.Shape:
         return shapes.row(shapes.COUNT, array)
 
-    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, tuple[int, Vector]]:
         self.links = dict.fromkeys(targets)
         return dict.fromkeys(targets, (len(targets), self.mass))
 
-    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+    def receive(self, messages: Mapping[AgentId, tuple[int, Vector]]) -> None:
         own = self.mass
         for j, (degree, theirs) in messages.items():
             if j in self.links:
                 self.mass = self.mass + (theirs - own) / (1 + max(degree, len(self.links)))
 
 
-class FlowUpdating(Mixer):
+class FlowUpdating(Mixer["tuple[int, Vector, Vector]"]):
     """Averaging by flow updating, in which an agent tracks the net value (the flow) that it has transferred
     to each neighbour.
 
@@ -133,14 +135,14 @@ class FlowUpdating(Mixer):
     def _validator(self, array: shapes.Shape) -> shapes.Shape:
         return shapes.row(shapes.COUNT, array, array)
 
-    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, tuple[int, Vector, Vector]]:
         links = self.links
         average = sum((theirs - flow for flow, theirs, _ in links.values()), self._input) / (1 + len(links))
         for j, (flow, theirs, seen) in links.items():
             links[j] = (flow + average - theirs, average, seen)
         return {j: (step, links[j][0] if j in links else self._zero, average) for j in targets}
 
-    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+    def receive(self, messages: Mapping[AgentId, tuple[int, Vector, Vector]]) -> None:
         self.mass = self._input
         for j, (step, flow, average) in messages.items():
             own, _, seen = self.links.get(j, (self._zero, None, -1))

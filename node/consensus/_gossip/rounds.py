@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Vector
 
-MIXERS: Mapping[str, type[Mixer]] = {"ratio": PushSum, "metropolis": Metropolis, "flow": FlowUpdating}
+MIXERS: Mapping[str, type[Mixer[Any]]] = {"ratio": PushSum, "metropolis": Metropolis, "flow": FlowUpdating}
 
 
 def applies(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:

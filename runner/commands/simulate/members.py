@@ -77,7 +77,7 @@ class MembersWatch(Watch):
             self.violate(f"{where}: was in epoch {before[2]} before")
 
     def _result(self, agent: Agent, where: str) -> None:
-        self._accounts[agent.id] = describe(agent)
+        self._accounts[agent.id] = dict(describe(agent))
         if self._free:
             return  # the method at_the_end checks the results of asynchronous runs
         reference = self._of(self._together(agent, where)).reference()

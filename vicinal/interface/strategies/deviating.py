@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface import registry
 from vicinal.interface._members_share import start_protocol
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 KEY = "strategy"
 
 
-def with_strategy(part: AgentConfig, spec: Mapping[str, Any]) -> AgentConfig:
+def with_strategy(part: AgentConfig, spec: Mapping[str, object]) -> AgentConfig:
     """Return a copy of an agent's configuration with a strategy added.
 
     Args:
@@ -30,7 +30,7 @@ def with_strategy(part: AgentConfig, spec: Mapping[str, Any]) -> AgentConfig:
     return replace(part, utility={**part.private, KEY: dict(spec)})
 
 
-def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
+def protocol_of(part: AgentConfig, resume: object = None) -> Protocol:
     """Start an agent's protocol, with the strategy in its configuration if there is one.
 
     Raises:
@@ -44,7 +44,7 @@ def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
 
 
 def deviating(
-    part: AgentConfig, strategy: Strategy, resume: Any = None, *, life: str | None = None
+    part: AgentConfig, strategy: Strategy, resume: object = None, *, life: str | None = None
 ) -> Protocol:
     """Start the protocol of a deviating agent.
 

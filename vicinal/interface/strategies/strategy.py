@@ -135,7 +135,7 @@ def share(size: float) -> float:
     return size
 
 
-def checked(given: Any, instead_of: Matrix, method: str) -> Matrix:
+def checked(given: object, instead_of: Matrix, method: str) -> Matrix:
     """Return a strategy's output as an array, or raise ``ValueError`` if it is misshapen or not finite."""
     array = np.asarray(given, dtype=np.float64)
     if array.shape != instead_of.shape or not np.isfinite(array).all():

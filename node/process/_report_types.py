@@ -1,0 +1,64 @@
+"""The types of the reports that an agent sends to the runner. Only type checkers import this module."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypedDict
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+
+class MessageCounts(TypedDict):
+    """The numbers of messages that an agent has sent and received."""
+
+    sent: int
+    received: int
+    heard_from: dict[str, int]
+
+
+class AgentCounters(MessageCounts):
+    """An agent's message and restart counters, which every report includes."""
+
+    incarnation: int
+    sent_bytes: int
+    received_bytes: int
+    resent: int
+    rejected: dict[str, int]
+    restarted_by: dict[str, int]
+    first_round_at: float | None
+
+
+class ProgressReport(AgentCounters):
+    """The periodic report of a running agent."""
+
+    state: str
+    round: int
+    kind: str
+    free: bool
+    record: dict[str, float]
+    waiting_for: Sequence[str]
+    stalled_by: str | None
+    suspects: dict[str, str]
+    absent: dict[str, str]
+    not_durable: str | None
+    epoch: int
+
+
+class ReportedResult(TypedDict):
+    """A protocol's result as plain data, and the number of agents that computed it."""
+
+    result: object
+    component_size: int | None
+
+
+class FinalReport(AgentCounters, ReportedResult):
+    """The report of an agent that has finished."""
+
+    agent: str
+    stranded: str | None
+    rounds: int
+    epoch: int
+    neighbours: Sequence[str]
+    absent: dict[str, str]
+    replayed: int
+    not_durable: str | None
