@@ -36,7 +36,7 @@ class AsynchronousAverage:
         self._values = np.array(config.private["value"], dtype=np.float64)
         self._stalled: str | None = None
 
-    def plan(self) -> AsynchronousPlan[Any]:
+    def plan(self) -> AsynchronousPlan[Setup]:
         """Return the three protocols of an asynchronous averaging run: set-up, averaging and stopping. The
         function ``free_run`` executes them.
         """

@@ -61,7 +61,7 @@ class EdgeMonitor:
         # that number arrived).
         self._seen = dict.fromkeys(self._neighbours, (-1, 0)) | dict(seen)
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the state as plain values."""
         return self.tick, self.view, tuple(self.probes.items()), tuple(self._seen.items())
 
@@ -73,7 +73,9 @@ class EdgeMonitor:
         """Return whether a neighbour has sent nothing new for too long."""
         return self._is_old(self._seen[j][1])
 
-    def update(self, messages: Mapping[AgentId, Any]) -> None:
+    def update(
+        self, messages: Mapping[AgentId, tuple[int, View, tuple[tuple[str, str, bool], ...], object, object]]
+    ) -> None:
         """Process one tick's messages, and adopt or propose a new set of bypassed edges if needed."""
         self.tick += 1
         me, used, (number, edges), views = self._me, self.used(), self.view, [self.view]

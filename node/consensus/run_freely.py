@@ -56,7 +56,7 @@ def consensus_freely(part: AgentConfig, resume: object = None) -> Protocol:
     return _start(part, resume)
 
 
-def _start(part: AgentConfig, resume: object) -> Protocol:
+def _start(part: AgentConfig, resume: Any) -> Protocol:
     """Create one agent's asynchronous consensus protocol. It uses every neighbour in the configuration
     ``part``, even one that stops responding.
     """

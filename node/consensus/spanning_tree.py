@@ -194,7 +194,12 @@ def convergecast(
 
 
 def _account(
-    me: AgentId, root: AgentId, parent: AgentId, own: Account, said: Mapping[AgentId, Any], most: int
+    me: AgentId,
+    root: AgentId,
+    parent: AgentId,
+    own: Account,
+    said: Mapping[AgentId, tuple[AgentId, int, AgentId, Account | None, Down | None]],
+    most: int,
 ) -> tuple[Account | None, Children]:
     """Combine this agent's values with those of its children in the spanning tree. Return (aggregate of the
     whole subtree, aggregate of each child). If a neighbour still disagrees about the root or a child has not

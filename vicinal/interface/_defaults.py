@@ -46,7 +46,7 @@ def collect_columns(columns: Iterable[Column], run: FinishedRun) -> dict[str, An
     return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}
 
 
-def _to_lists(value: object) -> object:
+def _to_lists(value: object) -> Any:
     """Convert a value to JSON and back, so that its types are the same in every execution mode."""
     return json.loads(json.dumps(value, default=lambda array: array.tolist()))
 

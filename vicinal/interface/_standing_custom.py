@@ -25,7 +25,7 @@ class CustomAdapter(StandingAdapter):
     """
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         top, *keys = (environment.plugin_hooks.agent_table or "").split(".")
         if top != "environment":
             return
@@ -37,7 +37,7 @@ class CustomAdapter(StandingAdapter):
         if environment.section.model_fields[keys[0]].is_required():
             section.setdefault(keys[0], {})
 
-    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         if self.environment.kind == PRIVATE_INPUTS:
             return {}
         kind = type(self.environment)
@@ -54,7 +54,7 @@ class CustomAdapter(StandingAdapter):
                     )
         return {**base, **update}
 
-    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         table = self.environment.plugin_hooks.agent_table
         if table is None:
             return dict(values)
@@ -65,7 +65,7 @@ class CustomAdapter(StandingAdapter):
         return self.build(spec)[member]
 
 
-def _outline(value: Any) -> Any:
+def _outline(value: object) -> object:
     """Return JSON data with each scalar replaced by its type. All numbers count as floats."""
     if isinstance(value, dict):
         return {key: _outline(item) for key, item in value.items()}

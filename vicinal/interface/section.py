@@ -72,7 +72,9 @@ class _SettingWithFallback:
         vars(section)[self._key] = value
 
 
-def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
+def _within(
+    kind: object, rest: tuple[str | int, ...]
+) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
     """Find where a pydantic validation error occurred inside a nested value of type ``kind``. ``rest`` is the
     error's location relative to that value.
 
