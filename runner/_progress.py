@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
+    from typing import Any
 
-    from vicinal.runner.api import Watch
+    Watch = Callable[[str, dict[str, Any]], None]
 
 _REDRAW_SECONDS = 0.2
 

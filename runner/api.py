@@ -401,8 +401,8 @@ def open_run(path: str | os.PathLike[str]) -> Result:
     Raises:
         UserError: if the path is not the directory of a finished run.
     """
+    from vicinal.runner.record._run_folder import newest
     from vicinal.runner.show.figures.run import open_runs
-    from vicinal.runner.show.page.command import newest
 
     run_dir = newest(Path(path))
     directory.read_meta(run_dir)

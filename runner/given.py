@@ -1,47 +1,18 @@
-"""Command-line arguments that select a scenario, and functions to load it."""
+"""Load the scenario and parse the seeds that a user names, and report mistakes as ``UserError``."""
 
 from __future__ import annotations
 
 import os.path
 import re
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    import argparse
     from collections.abc import Sequence
 
     from vicinal.topologies import LoadedScenario
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments SCENARIO, --set and --seed."""
-    parser.add_argument("scenario", metavar="SCENARIO", help="a scenario file, or the name of a bundled one")
-    parser.add_argument(
-        "--set",
-        action="append",
-        default=[],
-        metavar="KEY=VALUE",
-        dest="overrides",
-        help="override a key of the scenario: --set stopping.tolerance=1e-8 (may be repeated)",
-    )
-    parser.add_argument("--seed", type=int, metavar="S", help="override the scenario's seed")
-
-
-def scenario(arguments: argparse.Namespace) -> LoadedScenario:
-    """Load the scenario named on the command line, and print any notices from loading it to standard error.
-
-    Raises:
-        UserError: with one line per error in the scenario.
-    """
-    loaded = load(arguments.scenario, arguments.overrides, arguments.seed)
-    if not getattr(arguments, "quiet", False):
-        for note in loaded.notes:
-            sys.stderr.write(f"note: {note}\n")
-    return loaded
 
 
 def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = None) -> LoadedScenario:

@@ -15,6 +15,7 @@ from vicinal.broker._memory import is_out_of_memory, release_frames
 from vicinal.runner import given
 from vicinal.runner._platform import require_posix
 from vicinal.runner.commands import _decide, _export, _new, completion, cut, record, run, standard_streams
+from vicinal.runner.commands._scenario_arguments import add_scenario_arguments, scenario_from_arguments
 from vicinal.runner.commands._standing import agent, ledger, network
 from vicinal.runner.commands.check import command as check
 from vicinal.runner.commands.compose import command as compose
@@ -36,6 +37,7 @@ from vicinal.runner.commands.parser import Parser, add_examples
 from vicinal.runner.commands.sweep import command as sweep
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.record._consent import command_policy
+from vicinal.runner.record._run_folder import newest
 from vicinal.runner.show.figures import command as figures
 from vicinal.runner.show.page import command as page
 
@@ -104,7 +106,7 @@ def _parser() -> argparse.ArgumentParser:
     compose_help = "generate a Docker Compose project for a scenario"
     _add(commands, "compose", compose_help, compose, _compose, scenario=True)
     deploying = _add(commands, "deploy", "generate Kubernetes manifests for a scenario", deploy, _deploy)
-    given.add_arguments(deploying)
+    add_scenario_arguments(deploying)
     _add(commands, "cut", "cut a link in a running network", cut, cut.cut)
     _add(commands, "heal", "restore one or all links that were cut", cut, cut.heal)
     _add(commands, "page", "show a run in a browser, live or replayed", page, _page)
@@ -201,7 +203,7 @@ def _parser() -> argparse.ArgumentParser:
     show = commands.add_parser(
         "show", help="print a resolved scenario with its graph, or the result of a run"
     )
-    given.add_arguments(show)
+    add_scenario_arguments(show)
     show.add_argument("--json", action="store_true", help="print the resolved scenario as JSON")
     show.set_defaults(command=_show)
     add_examples(parser)
@@ -226,7 +228,7 @@ def _add(
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     if scenario:
-        given.add_arguments(parser)
+        add_scenario_arguments(parser)
     module.add_arguments(parser)
     parser.set_defaults(command=main)
     return parser
@@ -249,19 +251,19 @@ one."""
 
 def _compose(arguments: argparse.Namespace) -> int:
     require_posix("vicinal compose")
-    return compose.compose(given.scenario(arguments), arguments)
+    return compose.compose(scenario_from_arguments(arguments), arguments)
 
 
 def _deploy(arguments: argparse.Namespace) -> int:
     require_posix("vicinal deploy")
-    return deploy.deploy(given.scenario(arguments), arguments)
+    return deploy.deploy(scenario_from_arguments(arguments), arguments)
 
 
 def _newest(path: Path) -> Path:
     """If ``path`` is a folder of runs, return its newest run directory and name that run on stderr. Otherwise
     return ``path`` unchanged.
     """
-    found = page.newest(path) if os.access(path, os.X_OK) else path
+    found = newest(path) if os.access(path, os.X_OK) else path
     if found != path:
         sys.stderr.write(f"note: using the newest run, {found}\n")
     return found
@@ -287,7 +289,9 @@ def _page(arguments: argparse.Namespace) -> int:
 
 def _doctor(arguments: argparse.Namespace) -> int:
     arguments.overrides, arguments.seed = [], None
-    return doctor.main(arguments, given.scenario(arguments) if arguments.scenario is not None else None)
+    return doctor.main(
+        arguments, scenario_from_arguments(arguments) if arguments.scenario is not None else None
+    )
 
 
 def _simulate(arguments: argparse.Namespace) -> int:
@@ -318,7 +322,7 @@ def _show(arguments: argparse.Namespace) -> int:
 
         _show_run(arguments)
         return EXIT_OK
-    loaded = given.scenario(arguments)
+    loaded = scenario_from_arguments(arguments)
     if arguments.json:
         sys.stdout.write(json.dumps(loaded.resolved(), indent=2, allow_nan=False) + "\n")
         return EXIT_OK

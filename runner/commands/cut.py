@@ -78,7 +78,7 @@ def _change(place: Path, agents: list[str], *, severed: bool) -> int:
 
 
 def _under_way(place: Path) -> Path:
-    from vicinal.runner.show.page.command import newest
+    from vicinal.runner.record._run_folder import newest
     from vicinal.runner.show.page.scene import alive
 
     run = newest(place)

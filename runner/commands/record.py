@@ -6,8 +6,8 @@ import asyncio
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner import given
 from vicinal.runner._platform import require_posix
+from vicinal.runner.commands._scenario_arguments import scenario_from_arguments
 from vicinal.runner.commands.ending import until_signal
 from vicinal.runner.commands.run import print_judged, warning
 
@@ -77,7 +77,7 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal.runner.commands.observe import Access, ObserveOptions, observe
     from vicinal.runner.show.progress import LINE_EVERY, Progress
 
-    loaded = given.scenario(arguments)
+    loaded = scenario_from_arguments(arguments)
     access = Access.read(arguments.access)
     errors = Console(stderr=True, emoji=False)
     with Progress(errors, loaded.agents, quiet=arguments.quiet, every=LINE_EVERY) as progress:

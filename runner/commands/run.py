@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner import given
 from vicinal.runner._platform import require_posix, require_processes
 from vicinal.runner.commands import standard_streams
+from vicinal.runner.commands._scenario_arguments import scenario_from_arguments
 from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say, until_signal
 from vicinal.runner.errors import UserError
 from vicinal.runner.launch import fork_server, open_files
@@ -136,7 +136,7 @@ def main(arguments: argparse.Namespace) -> int:
         from vicinal.runner import _limits
 
         with _limits.screening(_limits.Execution.from_options(arguments)):
-            loaded = given.scenario(arguments)
+            loaded = scenario_from_arguments(arguments)
         if server is not None:
             _fork_ahead(server, loaded, arguments)
         if arguments.unguaranteed:

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING
 from vicinal.runner.commands.compose import _self_contained as layout
 from vicinal.runner.commands.compose._memory import OOM_KILLED
 from vicinal.runner.commands.compose._settings import SetupSettings
-from vicinal.runner.commands.compose.command import warn
 from vicinal.runner.commands.compose.plan import BROKER, RECORDER
 from vicinal.runner.commands.compose.project import NOT_ROOT, _secret_files, _write_secrets
 from vicinal.runner.commands.compose.services import _broker_secrets, _recorder_secrets, _store
@@ -56,7 +55,7 @@ def set_up(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int
         return "a run is in progress and keeps its secrets"
     settings = SetupSettings.read(project)
     loaded, plan = settings.load(project)
-    guarantee.require(loaded, warn)
+    guarantee.require(loaded, _print_warning)
     run = directory.new_run_id(str(loaded.spec.name))
     files = _secret_files(loaded, plan, run, settings.days)
     files["mosquitto.conf"] = (project / "mosquitto.conf").read_bytes()
@@ -84,6 +83,10 @@ def set_up(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int
     (state / layout.FINISHED).unlink(missing_ok=True)
     os.chown(state, *owner)
     return f"generated secrets for run {run}"
+
+
+def _print_warning(text: str) -> None:
+    sys.stderr.write(f"warning: {text}\n")
 
 
 def record(command: Sequence[str], state: Path) -> int:

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner.show.page.command import PORT as PAGE_PORT
+from vicinal.runner.show.page._port import PORT as PAGE_PORT
 
 if TYPE_CHECKING:
     import argparse

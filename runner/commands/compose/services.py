@@ -18,7 +18,7 @@ from vicinal.runner.commands.compose.plan import (
 )
 from vicinal.runner.commands.compose.text import AnchoredMapping
 from vicinal.runner.launch.restart_agents import MOST_RESTARTS
-from vicinal.runner.show.page.command import PORT as PAGE_PORT
+from vicinal.runner.show.page._port import PORT as PAGE_PORT
 
 if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import HostPlan

@@ -14,10 +14,10 @@ import pyarrow.parquet as pq
 
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner._frames import choose_library, convert_table
+from vicinal.runner.commands.sweep._options import ALIKE, METRICS, MOST_JOBS
 from vicinal.runner.commands.sweep._running import prepare_sweep
 from vicinal.runner.commands.sweep._source import InlineScenario, Source, locate_scenario
 from vicinal.runner.commands.sweep.cell import COLUMNS, SweepPlan
-from vicinal.runner.commands.sweep.command import ALIKE, METRICS, MOST_JOBS
 from vicinal.runner.commands.sweep.figure import _draw_panels
 from vicinal.runner.commands.sweep.finished_cells import RESULT
 from vicinal.runner.commands.sweep.grid import read_grid

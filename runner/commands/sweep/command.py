@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.processors import processors
+from vicinal.runner.commands.sweep._options import ALIKE, METRICS, MOST_JOBS
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -31,14 +32,7 @@ EXAMPLES = """examples:
       --seeds 0-9 --lockstep --jobs 2 --metric play_rounds --metric messages
   vicinal sweep consensus-ratio-er-31 --seeds 0-99 --interval bootstrap --out averages
 """
-# The metrics shown if no --metric is given.
-METRICS = ("rounds", "messages", "distance")
-MOST_JOBS = 256
 MOST_METRICS = 6
-ALIKE = (
-    "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "
-    "meaningless; use one seed, or a random graph or environment"
-)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 
 from vicinal.runner import given
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
+from vicinal.runner.record._run_folder import newest
+from vicinal.runner.show.page._port import PORT
 
 if TYPE_CHECKING:
     import argparse
@@ -33,7 +35,6 @@ EXAMPLES = """examples:
   vicinal page --live erdos-renyi-31                      # start a run and follow it
   vicinal page --live star-9 -- --hosts 2 --seed 3        # options after -- go to `vicinal run`
 """
-PORT = 8230
 # Seconds to wait for a newly started run to create its directory.
 APPEAR = 30.0
 
@@ -216,15 +217,6 @@ async def _page(target: str, options: list[str] | None, sock: Any, arguments: ar
         if not follower.live and follower.outcome is None:
             sys.stderr.write(f"warning: {run_dir}: the run did not finish; showing its partial record\n")
         await serve(follower, sock, lambda url: _say(f"page: {url}  ({run_dir}; Ctrl-C to stop)"))
-
-
-def newest(path: Path) -> Path:
-    """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
-    if (path / "meta.json").exists() or not path.is_dir():
-        return path
-    from vicinal.runner.show.page.gallery import runs_in
-
-    return next(iter(runs_in(path)), path)
 
 
 def beside(

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.runner.errors import UserError
 from vicinal.runner.record import directory
+from vicinal.runner.record._run_folder import runs_in
 from vicinal.runner.show.page import scene
 from vicinal.runner.show.page.follow import Follower
 from vicinal.runner.show.page.pusher import Pusher
@@ -31,12 +32,6 @@ _FACTS = (
     "allocation_error",
     "error",
 )
-
-
-def runs_in(folder: Path) -> list[Path]:
-    """Return the run directories in a folder, newest first."""
-    dated = [(meta.stat().st_mtime, meta.parent) for meta in folder.glob("*/meta.json")]
-    return [run for _, run in sorted(dated, reverse=True)]
 
 
 class Gallery:

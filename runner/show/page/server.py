@@ -12,16 +12,15 @@ import json
 import re
 import socket
 from importlib import resources
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from vicinal.broker._platform import is_posix
 from vicinal.runner.errors import UserError
-from vicinal.runner.show.page._ledger import LedgerView
 from vicinal.runner.show.page.gallery import Gallery, distance
 from vicinal.runner.show.page.pusher import Pusher, packed, told
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, MutableMapping
+    from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 
     from starlette.requests import Request
     from starlette.responses import Response
@@ -42,6 +41,16 @@ _HEADERS = {
     "referrer-policy": "no-referrer",
     "x-content-type-options": "nosniff",
 }
+
+
+@runtime_checkable
+class LedgerSource(Protocol):
+    """A reader of a standing network's ledgers, which supplies the data of the ledger page."""
+
+    def read(
+        self, name: str | None, intervals: int, until: int | None, known: str
+    ) -> Mapping[str, object] | None:
+        """Return the page's data, or None if it has not changed since the version ``known``."""
 
 
 def listen(host: str, port: int) -> socket.socket:
@@ -76,7 +85,7 @@ def address_of(sock: socket.socket) -> str:
     return f"http://{'127.0.0.1' if address == '0.0.0.0' else address}:{port}/"
 
 
-def application(home: Pusher | Gallery | LedgerView) -> ASGI:
+def application(home: Pusher | Gallery | LedgerSource) -> ASGI:
     """Create the ASGI application.
 
     Args:
@@ -100,7 +109,7 @@ def application(home: Pusher | Gallery | LedgerView) -> ASGI:
         """Wrap ``answer`` in a request handler that first looks up the requested run."""
 
         async def found(request: Request) -> Response:
-            assert not isinstance(home, LedgerView)
+            assert not isinstance(home, LedgerSource)
             try:
                 pusher = await home.find(request.path_params["run"]) if isinstance(home, Gallery) else home
             except UserError as error:
@@ -134,11 +143,11 @@ def application(home: Pusher | Gallery | LedgerView) -> ASGI:
         return plain({"folder": str(home.folder), "runs": rows})
 
     async def overview(request: Request) -> Response:
-        name = "ledger.html" if isinstance(home, LedgerView) else "runs.html"
+        name = "ledger.html" if isinstance(home, LedgerSource) else "runs.html"
         return Response((static / name).read_bytes(), media_type="text/html")
 
     async def ledger(request: Request) -> Response:
-        assert isinstance(home, LedgerView)
+        assert isinstance(home, LedgerSource)
         query = request.query_params
         numbers = {key: query[key] for key in ("intervals", "until") if key in query}
         if not all(re.fullmatch("[0-9]{1,15}", text) for text in numbers.values()):
@@ -155,7 +164,7 @@ def application(home: Pusher | Gallery | LedgerView) -> ASGI:
             return PlainTextResponse(f"{error}\n", 422)
         return plain(found)
 
-    if isinstance(home, LedgerView):
+    if isinstance(home, LedgerSource):
         routes = [Route("/static/{name:path}", asset), Route("/", overview), Route("/ledger", ledger)]
         return guarded(Starlette(routes=routes))
     several = isinstance(home, Gallery)
@@ -208,7 +217,7 @@ def guarded(inner: ASGI) -> ASGI:
 
 
 async def serve(
-    shown: Follower | Gallery | LedgerView, sock: socket.socket, ready: Callable[[str], None]
+    shown: Follower | Gallery | LedgerSource, sock: socket.socket, ready: Callable[[str], None]
 ) -> None:
     """Serve the page until cancelled.
 
@@ -224,7 +233,7 @@ async def serve(
         import uvicorn
     except ImportError:
         raise UserError(MISSING) from None
-    home = shown if isinstance(shown, Gallery | LedgerView) else Pusher(shown)
+    home = shown if isinstance(shown, Gallery | LedgerSource) else Pusher(shown)
     config = uvicorn.Config(
         application(home),
         log_config=None,

@@ -1,0 +1,18 @@
+"""Find the runs in a folder of run directories."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+
+def runs_in(folder: Path) -> list[Path]:
+    """Return the run directories in a folder, newest first."""
+    dated = [(meta.stat().st_mtime, meta.parent) for meta in folder.glob("*/meta.json")]
+    return [run for _, run in sorted(dated, reverse=True)]
+
+
+def newest(path: Path) -> Path:
+    """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
+    if (path / "meta.json").exists() or not path.is_dir():
+        return path
+    return next(iter(runs_in(path)), path)
