@@ -117,11 +117,11 @@ def _folder_name(label: str) -> str:
     return label.replace("/", "_")
 
 
-def _name_of(entry: Any) -> str:
+def _name_of(entry: object) -> str:
     return str(entry.get("name") if isinstance(entry, Mapping) else getattr(entry, "__name__", entry))
 
 
-def _label_mechanisms(mechanisms: Sequence[Any] | Mapping[str, Any] | None) -> dict[str, Any]:
+def _label_mechanisms(mechanisms: Sequence[object] | Mapping[str, object] | None) -> dict[str, object]:
     if isinstance(mechanisms, Mapping):
         entries = {str(label): entry for label, entry in mechanisms.items()}
     else:
@@ -141,7 +141,7 @@ def _label_mechanisms(mechanisms: Sequence[Any] | Mapping[str, Any] | None) -> d
     return entries
 
 
-def _kinds_of(entry: Any) -> tuple[str, ...] | None:
+def _kinds_of(entry: object) -> tuple[str, ...] | None:
     """Return the kinds of environment (problem types) that a mechanism supports. Return None if the kinds are
     unknown until the mechanism's module is loaded.
     """
@@ -149,22 +149,22 @@ def _kinds_of(entry: Any) -> tuple[str, ...] | None:
     return getattr(plugins.family(name) if name in plugins.names() else entry, "environments", None)
 
 
-def _environment_of(entry: Any) -> Environment:
+def _environment_of(entry: object) -> Environment:
     return plugins.environment((_kinds_of(entry) or (plugins.USUAL,))[0])
 
 
-def _reads_utilities(entry: Any) -> bool:
+def _reads_utilities(entry: object) -> bool:
     kind = _environment_of(entry)
     return kind.capacity_sharing_settings is not None and not kind.allocates_without_utilities
 
 
-def _is_scenario(source: Any) -> bool:
+def _is_scenario(source: object) -> bool:
     if isinstance(source, Mapping):
         return bool(from_python._SECTIONS & set(source))
     return isinstance(source, str | Path | Scenario | LoadedScenario)
 
 
-def _shares_one_capacity(source: Any, given: Mapping[str, Any]) -> bool:
+def _shares_one_capacity(source: object, given: Mapping[str, object]) -> bool:
     if _is_scenario(source) or given["environment"] or given["utilities"] is None:
         return False
     amounts = plain(given["capacities"])
@@ -180,7 +180,7 @@ def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
         return str(error).partition("\n")[0].removeprefix(f"{getattr(source, 'path', from_python.PLACE)}: ")
 
 
-def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
+def _translate(source: object, entry: object, given: Mapping[str, object]) -> LoadedScenario | str:
     """Build the scenario for one mechanism (``entry``) of a comparison in which the agents share one
     resource of limited capacity.
 
@@ -214,7 +214,7 @@ def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
 
 
 def _swap_mechanisms(
-    source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
+    source: object, entries: Mapping[str, object], given: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
     """Load a scenario and make a copy of it for each mechanism to compare. Return the original and the
     copies. The scenario is loaded only once, so that all mechanisms get the same inputs.
@@ -242,7 +242,7 @@ def _swap_mechanisms(
 
 def _run_one(
     label: str, loaded: LoadedScenario, valued: LoadedScenario, out: Path, *, lockstep: bool
-) -> dict[str, Any]:
+) -> dict[str, object]:
     def warn(text: str) -> None:
         logging.getLogger("vicinal").warning("%s: %s", label, text)
 
@@ -257,7 +257,7 @@ def _run_one(
     return _measure(result, loaded, valued)
 
 
-def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, Any]:
+def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, object]:
     """Compute one run's metrics, such as welfare and payments, for the table that compares mechanisms.
 
     If the run's own scenario defines no utilities, the welfare uses those of the scenario ``valued``.

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import importlib
 from importlib.util import find_spec
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.frame import LIBRARIES
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 
 def choose_library(library: str | None) -> str:
@@ -20,7 +23,7 @@ def choose_library(library: str | None) -> str:
     return library or installed[0]
 
 
-def convert_table(table: Any, library: str) -> Any:
+def convert_table(table: pa.Table, library: str) -> Any:
     """Return an Arrow table as a frame of the given library."""
     if library == "pandas":
         return table.to_pandas()

@@ -290,7 +290,9 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     return chosen.lockstep or (chosen.virtual and calm and len(loaded.agents) >= LOCKSTEP_FROM)
 
 
-def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any], chosen: Options) -> Result:
+def finish(
+    loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, object], chosen: Options
+) -> Result:
     """Evaluate a finished run, save its result and plot it. Missing telemetry or a failed plot does not
     affect the result.
 

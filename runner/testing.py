@@ -50,7 +50,7 @@ Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
 
 
-def _read_graph(source: Any, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
+def _read_graph(source: object, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
     """Convert a networkx graph, a dict of neighbours or a list of edges to a directed graph. Return that
     graph and the agent id of each node.
     """
@@ -346,7 +346,7 @@ class Network:
             assert agent.round + 1 == expected.rounds, f"{name} ended in round {agent.round}"
 
 
-def _equal(first: Any, second: Any) -> bool:
+def _equal(first: object, second: object) -> bool:
     """Compare two results exactly, including results that contain arrays."""
     try:
         return bool(first == second)

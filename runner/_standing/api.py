@@ -60,7 +60,7 @@ class StandingAgent:
         """
         return dict(self._service.problems)
 
-    def set_input(self, update: Mapping[str, Any] | None = None, /, **keys: Any) -> int:
+    def set_input(self, update: Mapping[str, object] | None = None, /, **keys: object) -> int:
         """Override keys of the private input, and return the number of the first decision that uses them.
 
         Each call replaces the previous one, so a call without keys restores the original input. The extra key

@@ -20,7 +20,7 @@ MAX_BYTES = 65_536
 VECTORS = ("share", "limit", "fallback", "price")
 
 
-def encode(data: Any) -> bytes:
+def encode(data: object) -> bytes:
     """Encode a value as JSON. If the value is a dict, insert the format version as its first key."""
     return json.dumps({"format": FORMAT, **data} if isinstance(data, dict) else data).encode()
 
@@ -34,19 +34,19 @@ def unwrap(vector: Vector | None) -> float | list[float] | None:
     return vector[0] if len(vector) == 1 else list(vector)
 
 
-def decision_data(decision: Decision) -> dict[str, Any]:
+def decision_data(decision: Decision) -> dict[str, object]:
     """Return a decision as the JSON object that is published, printed and exported."""
     amounts = {name: unwrap(getattr(decision, name)) for name in VECTORS}
     return {"format": FORMAT, **decision.as_dict(), **amounts, "due": decision.due}
 
 
-def schedule_data(schedule: Schedule) -> dict[str, Any]:
+def schedule_data(schedule: Schedule) -> dict[str, object]:
     """Return a schedule as the JSON object that devices receive."""
     steps = [[start, unwrap(limit)] for start, limit in schedule.steps]
     return {"id": schedule.id, "revision": schedule.revision, "steps": steps}
 
 
-def parse_input(payload: bytes) -> dict[str, Any]:
+def parse_input(payload: bytes) -> dict[str, object]:
     """Parse an owner's message that changes the agent's private input. Treat an empty message as an empty
     JSON object.
 
@@ -81,7 +81,7 @@ def parse_acknowledgement(payload: bytes) -> str:
     return name
 
 
-def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _without_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
     data: dict[str, Any] = {}
     for key, value in pairs:
         if key in data:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker.transport import Will
 from vicinal.runner._standing import messages
@@ -41,7 +41,7 @@ class OwnerTopics:
         self,
         topics: MemberTopics,
         connection: Connection,
-        set_input: Callable[[Mapping[str, Any]], object],
+        set_input: Callable[[Mapping[str, object]], object],
         acknowledge: Callable[[bytes], None],
     ) -> None:
         self._topics, self._connection = topics, connection
@@ -96,7 +96,7 @@ class OwnerTopics:
         """
         self._asked = position = self._asked + 1
 
-        def answer(**fields: Any) -> None:
+        def answer(**fields: object) -> None:
             if position > self._answered:
                 self._answered = position
                 self._retain(self._topics.input, {**fields, "skipped": self._skipped})
@@ -157,6 +157,6 @@ class OwnerTopics:
         if messages.encode(value := messages.unwrap(limit)) != self._retained.get(self._topics.limit):
             self._retain(self._topics.limit, value)
 
-    def _retain(self, topic: str, data: Any) -> None:
+    def _retain(self, topic: str, data: object) -> None:
         self._retained[topic] = payload = messages.encode(data)
         self._connection.publish(topic, payload, retain=True)

@@ -129,7 +129,7 @@ class AgentService:
             await asyncio.gather(*self._tasks, return_exceptions=True)
             await asyncio.gather(*(link.close() for link in self._links))
 
-    def set_input(self, update: Mapping[str, Any]) -> int:
+    def set_input(self, update: Mapping[str, object]) -> int:
         """Apply an input, tell the owner, and return the number of the first decision that uses it."""
         answer = self._owner.prepare_answer()
 

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
     from numpy.typing import NDArray
 
     from vicinal.runner._study.history import History
@@ -54,7 +56,7 @@ def draw_study(study: Study, history: History, path: Path) -> None:
         else:
             for name, axes in zip(names, panels, strict=False):
                 plot.draw_outcome(axes, name)
-        plot.finish(figure, panels)
+        plot.finish(figure, list(panels))
         more = f" ({omitted} more {'resources' if config.size else 'outcomes'} not shown)" if omitted else ""
         title = f"{config.name}: {len(study.numbers):,} decisions, one every {config.interval:g} s{more}"
         figure.suptitle(title, x=0.01, ha="left", fontweight="bold")
@@ -84,7 +86,7 @@ class _StudyPlot:
         self._rest = [k for k in range(len(sizes)) if k not in self._colours]
         self._legend: dict[str, Any] = {}
 
-    def draw_limits(self, axes: Any, resource: int) -> None:
+    def draw_limits(self, axes: Axes, resource: int) -> None:
         """Draw the members' usage limits for one resource as stacked areas, and its capacity as a line."""
         config, limits = self._study.network.config, self._study.limits[:, :, resource]
         layers = [(self._study.members[k], colour, limits[:, k]) for k, colour in self._colours.items()]
@@ -105,14 +107,14 @@ class _StudyPlot:
         if config.size > 1 or config.resources[0] != "good-0":
             axes.set_title(config.resources[resource])
 
-    def draw_price(self, axes: Any, resource: int) -> None:
+    def draw_price(self, axes: Axes, resource: int) -> None:
         """Draw the price of one resource."""
         prices = self._history.prices[:, resource]
         self._draw_line(axes, prices, color="black", linewidth=1.3)
         top = float(np.nanmax(prices, initial=0.0)) or 1.0
         axes.set(ylabel=PRICE, ylim=(-0.04 * top, 1.1 * top))
 
-    def draw_outcome(self, axes: Any, name: str) -> None:
+    def draw_outcome(self, axes: Axes, name: str) -> None:
         """Draw one line per member, or one line if all members have the same value."""
         values = self._history.outcomes[name]
         axes.set_title(name)
@@ -130,7 +132,7 @@ class _StudyPlot:
             line = self._draw_line(axes, values[:, k], color=colour, linestyle=dashes, linewidth=1.4)
             self._legend[self._study.members[k]] = line
 
-    def finish(self, figure: Any, panels: Sequence[Any]) -> None:
+    def finish(self, figure: Figure, panels: Sequence[Axes]) -> None:
         """Mark the time intervals whose decision was not confirmed by every member. Then label the time
         axis and add the legend.
         """

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
 
 import numpy as np
 
@@ -23,7 +23,36 @@ if TYPE_CHECKING:
 FORMAT = 1
 
 
-def summarise(study: Study, history: History) -> dict[str, Any]:
+class ResourceSummary(TypedDict):
+    """The load and price of one resource over a study."""
+
+    capacity: float
+    peak_load: float
+    mean_load: float
+    scarce_hours: float
+    mean_price: float | None
+    peak_price: float | None
+
+
+class StudySummary(TypedDict):
+    """The contents of ``study.json``."""
+
+    format: int
+    network: str
+    mechanism: str
+    start: str
+    end: str
+    interval: float
+    decisions: int
+    members: dict[str, dict[str, Any]]
+    resources: dict[str, ResourceSummary]
+    passed: bool
+    checks: list[dict[str, Any]]
+    seed: NotRequired[int]
+    overrides: NotRequired[list[str]]
+
+
+def summarise(study: Study, history: History) -> StudySummary:
     """Return the outcome of a study by member and by resource, and its checks."""
     config, checks = study.network.config, list(check_study(study, history))
     return {
@@ -62,7 +91,7 @@ def _describe_member(study: Study, history: History, column: int) -> dict[str, A
     return found
 
 
-def _describe_resource(study: Study, history: History, k: int) -> dict[str, Any]:
+def _describe_resource(study: Study, history: History, k: int) -> ResourceSummary:
     config, prices = study.network.config, history.prices[:, k]
     return {
         "capacity": config.capacity[k],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 
@@ -58,7 +58,7 @@ def main(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _read_sweep(path: Path) -> dict[str, list[Any]]:
+def _read_sweep(path: Path) -> dict[str, list[object]]:
     import pyarrow.parquet as pq
 
     try:
@@ -67,7 +67,7 @@ def _read_sweep(path: Path) -> dict[str, list[Any]]:
         raise UserError(f"{path}: not a valid Parquet file: {error}") from None
 
 
-def _read_record(directory: Path) -> dict[str, list[Any]]:
+def _read_record(directory: Path) -> dict[str, list[object]]:
     from vicinal.runner.record import parquet
     from vicinal.runner.record.directory import read_meta
 

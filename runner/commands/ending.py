@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeVar
 
 from vicinal.broker._platform import is_posix
 from vicinal.runner.errors import Interrupted
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 EXIT_OK, EXIT_FAILED, EXIT_USER, EXIT_INTERRUPTED = 0, 1, 2, 130
 _SIGNAL_OF = {KeyboardInterrupt: signal.SIGINT, Interrupted: signal.SIGTERM}
+T = TypeVar("T")
 
 
 def say(error: object, code: int) -> int:
@@ -93,7 +94,7 @@ def hear_again() -> None:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
+async def until_signal(work: Coroutine[object, None, T]) -> T:
     """Await ``work`` and return its result, cancelling it on SIGINT, SIGTERM or SIGHUP.
 
     Raises:

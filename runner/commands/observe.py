@@ -300,7 +300,7 @@ async def _until(
         await _cancelled(ending)
 
 
-async def _cancelled(task: asyncio.Task[Any]) -> None:
+async def _cancelled(task: asyncio.Task[object]) -> None:
     task.cancel()
     await asyncio.wait({task})
 

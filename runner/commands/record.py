@@ -91,5 +91,5 @@ def main(arguments: argparse.Namespace) -> int:
         )
         result = asyncio.run(until_signal(observe(loaded, access, options)))
     if arguments.called is not None and arguments.out is None:
-        return print_judged(result, arguments, arguments.called / Path(result.run_dir).name)
+        return print_judged(result, arguments, arguments.called / Path(str(result.run_dir)).name)
     return print_judged(result, arguments)

@@ -17,12 +17,16 @@ from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say, until_sign
 from vicinal.runner.errors import UserError
 from vicinal.runner.launch import fork_server, open_files
 from vicinal.runner.show.page import command as page
+from vicinal.runner.show.page._port import PORT
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable
 
     from rich.console import Console
+
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """\
 Start each agent of a scenario in its own process, connected through an
@@ -77,9 +81,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--port",
         type=int,
-        default=page.PORT,
+        default=PORT,
         metavar="P",
-        help=f"port for --page (default: {page.PORT}; 0: any free port)",
+        help=f"port for --page (default: {PORT}; 0: any free port)",
     )
     parser.add_argument(
         "--virtual", action="store_true", help="run in one process, on a simulated network in virtual time"
@@ -146,7 +150,9 @@ def main(arguments: argparse.Namespace) -> int:
         return _play(loaded, arguments)
 
 
-def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
+def _fork_ahead(
+    server: fork_server.ForkServer, loaded: LoadedScenario, arguments: argparse.Namespace
+) -> None:
     """Speed up the start of a run by having the fork server create the agents' processes in advance.
 
     The server then imports the agents' modules while this process imports the launcher.
@@ -164,7 +170,7 @@ def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse
         server.lines(agents)
 
 
-def _play(loaded: Any, arguments: argparse.Namespace) -> int:
+def _play(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     from rich.console import Console
 
     from vicinal.runner.api import draw, run_async
@@ -209,7 +215,7 @@ def _on_workers(loaded: Any, arguments: argparse.Namespace, options: dict[str, A
     return run_on_workers(loaded, arguments.workers, arguments.listen, Options(**options))
 
 
-def _unguaranteed(loaded: Any) -> Any:
+def _unguaranteed(loaded: LoadedScenario) -> LoadedScenario:
     """Return the scenario with ``mechanism.unguaranteed`` set, which permits a run without a guarantee of
     convergence. If the mechanism has no such option, warn and return the scenario unchanged.
     """
@@ -227,7 +233,7 @@ def warning(errors: Console) -> Callable[[str], None]:
     return lambda text: errors.print(f"warning: {text}", markup=False, highlight=False)
 
 
-def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None = None) -> int:
+def print_judged(result: Result, arguments: argparse.Namespace, called: Path | None = None) -> int:
     """Print a run's result and return the exit code, which is 0 if all checks passed.
 
     Args:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 from vicinal.topologies import draw
@@ -93,7 +93,7 @@ def _forecast(loaded: LoadedScenario) -> list[str]:
     return ["", f"[forecast]  {seen.title}", *(f"  {name} = {fact}" for name, fact in seen.facts.items())]
 
 
-def _entries(section: dict[str, Any]) -> list[str]:
+def _entries(section: dict[str, object]) -> list[str]:
     return [
         f"  {line}"
         for key, value in section.items()
@@ -102,7 +102,7 @@ def _entries(section: dict[str, Any]) -> list[str]:
     ]
 
 
-def _value(value: Any) -> str:
+def _value(value: object) -> str:
     """Format floats in fixed-width columns, matrices row by row, and other values with ``str``."""
     if isinstance(value, list) and value and isinstance(value[0], list):
         return "; ".join(map(_value, value))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import networkx as nx
 
@@ -74,7 +74,7 @@ def require_outcome(mechanism: Mechanism, results: Results) -> None:
                 )
 
 
-def _is_complete(mechanism: Mechanism, result: Mapping[str, Any]) -> bool:
+def _is_complete(mechanism: Mechanism, result: Mapping[str, object]) -> bool:
     counts_rounds = "play_rounds" in result or "play_rounds" in mechanism.agreed
     required = ("satisfied", "agents", "diameter", *(("play_rounds",) if counts_rounds else ()))
     return all(result.get(name) is not None for name in required)

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 _ROUNDING = 1e-9
 
 
-def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results]) -> dict[str, Any] | None:
+def measure_shared_capacity(
+    loaded: LoadedScenario, components: Sequence[Results]
+) -> dict[str, object] | None:
     """Measure whether the disconnected parts of a split network together overuse a resource. Return the total
     use and the capacity of the most overused shared resource, or None if the parts share none.
     """

@@ -42,7 +42,7 @@ class _RestrictedScenario(LoadedScenario):
     def family(self) -> Mechanism:
         return self.whole.family
 
-    def contract(self) -> dict[str, Any]:
+    def contract(self) -> dict[str, object]:
         """Return the mechanism's public rules for this subset of agents.
 
         If the subset is connected, the rules state the resource capacity available to a component of its

@@ -7,7 +7,7 @@ considers present. A run is settled when neighbours agree on each other's presen
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.runner.errors import RunFailed
 
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     Reports = Mapping[str, Mapping[str, Any]]
+
+T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -69,7 +71,7 @@ class Component:
         """The agents of the component that reported a result."""
         return tuple(i for i in self.agents if i not in self.unheard) if self.unheard else self.agents
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the component as JSON data."""
         return {
             "size": self.size,
@@ -229,7 +231,7 @@ def _component(members: list[str], reports: Reports, *, free: bool) -> Component
     )
 
 
-def common(what: str, values: Mapping[str, Any]) -> Any:
+def common(what: str, values: Mapping[str, T]) -> T:
     """Return the value that all agents report, or raise ``RunFailed`` unless they agree exactly."""
     first = next(iter(values.values()))
     if any(value != first for value in values.values()):

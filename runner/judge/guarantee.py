@@ -6,7 +6,7 @@ early a run that they would refuse.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str, Any]:
+def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str, object]:
     """Refuse a scenario that the mechanism cannot run. Also refuse one in which convergence is not
     guaranteed, unless the user has set ``mechanism.unguaranteed``.
 

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import itertools
 import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -81,7 +81,7 @@ class Targets:
                 return self.send(host, {"signal": int(number)})
         raise ProcessLookupError(pid)
 
-    def send(self, host: int, message: dict[str, Any]) -> None:
+    def send(self, host: int, message: dict[str, object]) -> None:
         """Send a control message to an agent process. It is lost if the process has exited."""
         self._writers[host].write(json.dumps(message).encode() + b"\n")
 

@@ -60,7 +60,7 @@ class Processes(Protocol):
     pids: dict[int, int]
     all_forked: asyncio.Event
 
-    def send(self, host: int, message: dict[str, Any]) -> None:
+    def send(self, host: int, message: dict[str, object]) -> None:
         """Send a control message to the agent process with index ``host``."""
 
 
@@ -352,7 +352,7 @@ class Chaos:
         with contextlib.suppress(ProcessLookupError):  # the process has just exited
             self._kill_process(pid, number)
 
-    def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
+    def _spawn(self, work: Coroutine[object, object, None], name: str) -> None:
         task = asyncio.create_task(work, name=name)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

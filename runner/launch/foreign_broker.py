@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker import topics
 from vicinal.broker._probe import BrokerProbe, describe_size_limit
@@ -15,6 +15,7 @@ from vicinal.runner.launch import open_files
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from vicinal.broker.mqtt import Client
     from vicinal.broker.transport import Address
 
     Warn = Callable[[str], None]
@@ -24,7 +25,7 @@ PROBE_TIMEOUT = 5.0
 
 async def probe(
     address: Address,
-    client: Any,
+    client: Client,
     run: str,
     *,
     connections: int = 1,
@@ -69,7 +70,7 @@ async def probe(
         raise BrokerError(describe_size_limit(address, message_bytes, limit))
 
 
-async def clean_up(address: Address, client: Any, agents: Sequence[str], run: str, warn: Warn) -> None:
+async def clean_up(address: Address, client: Client, agents: Sequence[str], run: str, warn: Warn) -> None:
     """Delete the run's retained messages from an external broker."""
     name = f"runner-{secrets.token_hex(8)}"
     transport = make_transport(client, address, name, lambda topic, payload: None)

@@ -265,7 +265,7 @@ async def run_processes(
     return reports, seconds, launched_at
 
 
-async def _call_off(task: asyncio.Task[Any]) -> None:
+async def _call_off(task: asyncio.Task[object]) -> None:
     task.cancel()
     await asyncio.wait({task})
 

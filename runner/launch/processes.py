@@ -17,7 +17,7 @@ import networkx as nx
 from vicinal.runner.launch import fork_server
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import AsyncIterator, Callable, Sequence
 
 # Seconds to wait for the agent processes to exit after their control sockets are closed. Their parent, the
 # fork server, kills any that remain before this time is up.
@@ -167,7 +167,7 @@ class Hosts:
                 self._on_lost(f"the fork server of the agents (process {pid}) ended with code {code}")
 
 
-async def _messages(reader: asyncio.StreamReader) -> Any:
+async def _messages(reader: asyncio.StreamReader) -> AsyncIterator[Message]:
     try:
         while line := await reader.readline():
             if line.endswith(b"\n"):  # a process that was killed may leave half a line

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import secrets
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -28,7 +28,7 @@ def sealed(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
 
 def start_message(
     parts: Sequence[AgentConfig],
-    place: Mapping[str, Any],
+    place: Mapping[str, object],
     *,
     client: str,
     protocol: str,
@@ -38,7 +38,7 @@ def start_message(
     sync: bool,
     import_path: Sequence[str],
     patient: bool,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Build the JSON-serialisable ``start`` message, which configures one host process and its agents.
 
     Args:

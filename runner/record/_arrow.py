@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
+    import pyarrow as pa
+    import pyarrow.parquet as pq
     from numpy.typing import NDArray
 
 # The type of each Parquet column, in file order. "category" denotes a dictionary-encoded string column.
@@ -78,7 +80,7 @@ def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = Fals
     return True
 
 
-def open_file(path: Path) -> Any:
+def open_file(path: Path) -> pq.ParquetFile:
     """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``.
 
     Raises:
@@ -92,7 +94,7 @@ def open_file(path: Path) -> Any:
     return file
 
 
-def read_group(file: Any, group: int) -> Record:
+def read_group(file: pq.ParquetFile, group: int) -> Record:
     """Read one row group of an open Parquet file.
 
     Raises:
@@ -119,7 +121,7 @@ def read_group(file: Any, group: int) -> Record:
     )
 
 
-def _numbers(column: Any) -> NDArray[Any]:
+def _numbers(column: pa.Array) -> NDArray[Any]:
     """Convert an Arrow column to NumPy through its buffer.
 
     pyarrow's own conversions import pandas if it is installed, which takes half a second.
@@ -131,7 +133,7 @@ def _numbers(column: Any) -> NDArray[Any]:
     return whole[column.offset :]
 
 
-def _sorted_codes(column: Any) -> tuple[tuple[str, ...], Integers]:
+def _sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
     words: list[str] = column.dictionary.to_pylist()
     order = sorted(range(len(words)), key=words.__getitem__)
     rank = np.empty(len(words), np.int64)
@@ -139,7 +141,7 @@ def _sorted_codes(column: Any) -> tuple[tuple[str, ...], Integers]:
     return tuple(words[i] for i in order), rank[_numbers(column.indices)]
 
 
-def _to_table(record: Record) -> Any:
+def _to_table(record: Record) -> pa.Table:
     import pyarrow as pa
 
     types = {
@@ -148,13 +150,13 @@ def _to_table(record: Record) -> Any:
         "float64": pa.float64(),
     }
 
-    def array(values: NDArray[Any]) -> Any:
+    def array(values: NDArray[np.generic]) -> pa.Array:
         # Build the Arrow array from raw buffers, because pyarrow's usual conversion would import pandas (see
         # ``_numbers``).
         buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
         return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
 
-    def coded(words: Sequence[str], codes: Integers) -> Any:
+    def coded(words: Sequence[str], codes: Integers) -> pa.DictionaryArray:
         texts = [word.encode() for word in words]
         ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
         dictionary = pa.StringArray.from_buffers(

@@ -174,7 +174,7 @@ def index_of(words: Sequence[str]) -> dict[str, int]:
     return {word: k for k, word in enumerate(words)}
 
 
-def select(record: Record, rows: NDArray[Any] | slice) -> Record:
+def select(record: Record, rows: NDArray[np.bool_] | NDArray[np.integer] | slice) -> Record:
     """Return the rows of a record that a mask, an index array or a slice selects."""
     return replace(record, **{column: getattr(record, column)[rows] for column in _ARRAYS})
 

@@ -36,7 +36,7 @@ FORMAT = 1
 _MAX_TARGET_AGENTS = 2000
 
 
-def describe(loaded: LoadedScenario) -> dict[str, Any]:
+def describe(loaded: LoadedScenario) -> dict[str, object]:
     """Return the entries of ``view.json`` that are known before the run starts, such as rules and labels."""
     family, rules, base = loaded.family, loaded.contract(), loaded.spec.mechanism.name
     if ":" in base:
@@ -88,11 +88,11 @@ def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: R
     _write(directory, describe(loaded) | ended)
 
 
-def _write(directory: Path, view: Mapping[str, Any]) -> None:
+def _write(directory: Path, view: Mapping[str, object]) -> None:
     _write_file(directory / NAME, json.dumps(view, default=_encode).encode())
 
 
-def _encode(value: Any) -> Any:
+def _encode(value: Any) -> object:
     if isinstance(value, np.ndarray | np.generic):
         return value.tolist()
     if hasattr(value, "__dataclass_fields__"):
@@ -126,7 +126,7 @@ class StoredMechanism(Mechanism):
             if self._base._declared_outcome is not None and self._checks is None:
                 vars(self)["outcome"] = self._base._declared_outcome
 
-    def __getattr__(self, name: str) -> Any:
+    def __getattr__(self, name: str) -> object:
         return getattr(object.__getattribute__(self, "_base"), name)
 
     def checks(self, found: Result) -> Iterable[Check]:
@@ -138,13 +138,13 @@ class StoredMechanism(Mechanism):
     def target(self, game: Game) -> Quantity | None:
         return self._target
 
-    def silent(self, rules: Mapping[str, Any]) -> bool:
+    def silent(self, rules: Mapping[str, object]) -> bool:
         return self._silent
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgraded(self, found: Mapping[str, object]) -> dict[str, object]:
         return self._base.upgraded(found)
 
-    def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
+    def counted(self, record: Record, found: Mapping[str, object]) -> Record:
         return self._base.counted(record, found)
 
 
@@ -194,10 +194,10 @@ class StoredScenario(LoadedScenario):
     def _stand_in(self) -> Mechanism:
         return self._mechanism
 
-    def contract(self) -> dict[str, Any]:
+    def contract(self) -> dict[str, object]:
         return self._rules
 
-    def resolved(self) -> dict[str, Any]:
+    def resolved(self) -> dict[str, object]:
         return dict(json.loads(self.text))
 
 

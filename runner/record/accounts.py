@@ -32,7 +32,7 @@ _NEEDED: Mapping[str, type] = {
 }
 
 
-def write(directory: Path, reports: Mapping[str, Mapping[str, Any]]) -> None:
+def write(directory: Path, reports: Mapping[str, Mapping[str, object]]) -> None:
     """Write the final reports of all agents atomically.
 
     A number that is not finite, such as a residual that was never computed, becomes null.
@@ -96,7 +96,7 @@ def _read_all(directory: Path, agents: Sequence[str], *, some: bool) -> dict[str
     return {agent: found[agent] for agent in sorted(found)}
 
 
-def _finite(value: Any) -> Any:
+def _finite(value: object) -> object:
     """Recursively replace NaN and infinities, which JSON cannot represent, with None."""
     match value:
         case float() if not math.isfinite(value):

@@ -23,7 +23,7 @@ from vicinal.runner.errors import UserError
 from vicinal.runner.record.files import _encode_plain_json, _write_file, complete
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
 
     from vicinal.topologies import LoadedScenario
 
@@ -58,7 +58,7 @@ def create(out: Path | None, run: str) -> Path:
     return directory
 
 
-def describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[str, Any]) -> None:
+def describe(directory: Path, loaded: LoadedScenario, run: str, settings: Mapping[str, object]) -> None:
     """Write the scenario's original text, its fully resolved form (``resolved.json``) and the run's metadata
     (``meta.json``) to the run directory.
 
@@ -73,7 +73,7 @@ def describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[s
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None
 
 
-def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[str, Any]) -> None:
+def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: Mapping[str, object]) -> None:
     text = loaded.text
     if loaded.spec.broker.url is not None and (password := urlsplit(loaded.spec.broker.url).password):
         text = text.replace(f":{password}@", ":***@")  # Mask the password, as run directories get shared.
@@ -119,7 +119,7 @@ def describe_build() -> dict[str, object]:
     }
 
 
-def announce(directory: Path, **content: Any) -> None:
+def announce(directory: Path, **content: object) -> None:
     """Write ``live.json``, which tells ``vicinal page`` that the run is in progress.
 
     The file contains the credentials of a read-only broker user, so only its owner may read it. ``conclude``
@@ -181,7 +181,7 @@ def conclude(directory: Path) -> None:
         (directory / LIVE).unlink()
 
 
-def write_json(path: Path, data: Any) -> None:
+def write_json(path: Path, data: object) -> None:
     """Write strict JSON atomically, rejecting NaN and infinities."""
     text = _encode_plain_json(data, indent=2) or json.dumps(data, indent=2, allow_nan=False).encode()
     _write_file(path, text + b"\n")

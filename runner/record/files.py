@@ -57,7 +57,7 @@ def _is_replaceable(path: Path) -> bool:
     return path.is_file() and os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
 
 
-def _encode_plain_json(data: Any, indent: int | None = None) -> bytes | None:
+def _encode_plain_json(data: object, indent: int | None = None) -> bytes | None:
     """Encode data with pydantic's JSON encoder, which is about ten times faster than the ``json`` module.
 
     Return None if the data needs the ``json`` module: for unknown types, non-ASCII text, or anything that

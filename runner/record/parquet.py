@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.record import _thinning
 from vicinal.runner.record._arrow import SCHEMA, RecordError, write_pieces, writing
@@ -20,6 +20,8 @@ from vicinal.runner.record._scanning import SortedScan, count_rows, read_whole
 
 if TYPE_CHECKING:
     import os
+
+    import pyarrow as pa
 
     from vicinal.runner.record.batch import Batch
 
@@ -205,7 +207,7 @@ def _files(directory: Path) -> list[Path]:
     return [*([merged] if merged.exists() else []), *sorted((directory / "telemetry").glob("part-*.parquet"))]
 
 
-def write_table(table: Any, path: Path) -> None:
+def write_table(table: pa.Table, path: Path) -> None:
     """Write a pyarrow table to a Parquet file atomically.
 
     Raises:

@@ -306,7 +306,7 @@ async def _standard_input() -> asyncio.StreamReader:
     return reader
 
 
-def _to_stdout(event: Mapping[str, Any]) -> None:
+def _to_stdout(event: Mapping[str, object]) -> None:
     # Write unbuffered, because flushing Python's buffer at exit would fail on a closed pipe. Ignore write
     # errors: if the runner is gone, stdin closes too, and the recorder then saves its data and exits.
     with contextlib.suppress(OSError):

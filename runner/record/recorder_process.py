@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.runner.record.receipts import Mark
 
@@ -39,7 +39,7 @@ class RecorderProcess:
 
     def __init__(
         self,
-        config: dict[str, Any],
+        config: Mapping[str, object],
         warn: Callable[[str], None],
         *,
         restart: bool = False,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import io
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
 from vicinal.runner.errors import UserError
 from vicinal.runner.record.files import _write_file
@@ -28,7 +28,7 @@ def export_result(result: Result, path: str | os.PathLike[str] | None, of: Liter
     return write_csv(columns, path)
 
 
-def write_csv(columns: Mapping[str, Sequence[Any]], path: str | os.PathLike[str] | None) -> str:
+def write_csv(columns: Mapping[str, Sequence[object]], path: str | os.PathLike[str] | None) -> str:
     """Return the columns as CSV text, and write it to ``path`` if one is given."""
     text = io.StringIO()
     writer = csv.writer(text)
@@ -44,7 +44,7 @@ def write_csv(columns: Mapping[str, Sequence[Any]], path: str | os.PathLike[str]
     return content
 
 
-def _escape_formula(cell: Any) -> Any:
+def _escape_formula(cell: object) -> object:
     if isinstance(cell, str) and cell.lstrip().startswith(("=", "+", "-", "@")):
         return f"'{cell}"
     return cell

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import NamedColumn
 from vicinal.runner.judge._presentation import tabulate_quantities
@@ -128,7 +128,7 @@ def _format_entries(column: NamedColumn, agent: str, most: int | None) -> str:
     return ", ".join(shown) + (f" and {len(parts) - len(shown)} more" if shown != parts else "")
 
 
-def _format_cell(cell: Any) -> str:
+def _format_cell(cell: object) -> str:
     if cell is None:
         return ""
     return f"{cell + 0.0:.6g}" if isinstance(cell, float) else str(cell)

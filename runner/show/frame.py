@@ -11,6 +11,8 @@ from vicinal.runner.judge._presentation import UNMATCHED
 from vicinal.runner.show._outcome import get_table
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from vicinal.runner.judge.result import Result
 
 Library = Literal["pandas", "polars", "pyarrow"]
@@ -32,7 +34,7 @@ def framed(result: Result, library: Library | None, of: Literal["agent", "link"]
     raise UserError(f"to_frame({library!r}): {library} is not installed; pip install {library}")
 
 
-def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[Any]]:
+def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[object]]:
     """Return a run's final values as column name -> list, with one item per agent or link. Agents are in the
     graph's node order, and missing values are None.
     """
@@ -54,7 +56,7 @@ def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[s
     return _align(result, columns, of)
 
 
-def _outcome_columns(result: Result) -> dict[str, list[Any]]:
+def _outcome_columns(result: Result) -> dict[str, list[object]]:
     """Return the agents' outcomes, such as allocations and payments, as column name -> one value per agent.
 
     Unlike ``columns_of``, this omits the other quantities and their targets.
@@ -62,7 +64,7 @@ def _outcome_columns(result: Result) -> dict[str, list[Any]]:
     return _align(result, _flatten_outcome(result), "agent")
 
 
-def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
+def _flatten_outcome(result: Result) -> dict[str, dict[str, object]]:
     table = get_table(result)
     columns: dict[str, dict[str, Any]] = (
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
@@ -89,7 +91,7 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
     return columns
 
 
-def _align(result: Result, columns: dict[str, dict[str, Any]], of: str) -> dict[str, list[Any]]:
+def _align(result: Result, columns: Mapping[str, Mapping[str, object]], of: str) -> dict[str, list[object]]:
     there = {row for column in columns.values() for row in column}
     nodes = result.nodes if of == "agent" else {}
     rows = [*(row for row in nodes if row in there), *sorted(there - nodes.keys())]

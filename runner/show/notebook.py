@@ -39,7 +39,7 @@ def html_of(result: Result) -> str:
     return "\n".join(parts)
 
 
-def _table(rows: Iterable[Iterable[Any]]) -> str:
+def _table(rows: Iterable[Iterable[object]]) -> str:
     """Render an HTML table. The first row and all single-cell rows become headings."""
     lines = []
     for k, row in enumerate(rows):
@@ -52,7 +52,7 @@ def _table(rows: Iterable[Iterable[Any]]) -> str:
     return "<table>\n" + "\n".join(lines) + "\n</table>"
 
 
-def _text(cell: Any) -> str:
+def _text(cell: object) -> str:
     if cell is None:
         return ""
     return escape(f"{cell:.6g}" if isinstance(cell, float) else str(cell))

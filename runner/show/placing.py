@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import networkx as nx
 import numpy as np
@@ -58,12 +58,12 @@ def place(graph: nx.DiGraph, agents: Sequence[str]) -> Places:
     return _fitted(_pivoted(plain, agents, number))
 
 
-def _ring(ring: Any, agents: Sequence[str]) -> Places:
+def _ring(ring: nx.Graph, agents: Sequence[str]) -> Places:
     order = {agent: k for k, agent in enumerate(nx.dfs_preorder_nodes(ring, agents[0]))}
     return circle(len(agents))[[order[agent] for agent in agents]]
 
 
-def _radial(tree: Any, agents: Sequence[str]) -> Places:
+def _radial(tree: nx.Graph, agents: Sequence[str]) -> Places:
     """Lay out a tree with one circle per level, giving each subtree an angle proportional to its leaves."""
     root = min(nx.center(tree))
     children = {agent: sorted(found) for agent, found in nx.bfs_successors(tree, root)}
@@ -84,7 +84,7 @@ def _radial(tree: Any, agents: Sequence[str]) -> Places:
     return np.column_stack([radius * np.cos(angle), radius * np.sin(angle)])
 
 
-def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Places:
+def _pivoted(plain: nx.Graph, agents: Sequence[str], number: dict[str, int]) -> Places:
     """Lay out a large graph so that distances in the drawing approximate hop distances.
 
     This is a sparse stress layout. Only the edges and the distances to a few well-spread pivot nodes count,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections import Counter
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from rich.live import Live
 from rich.table import Table
@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from rich.console import Console
+
+T = TypeVar("T")
 
 STARTING, SURVEY, AGREEING, PLAYING, STOPPING = "starting", "discovery", "agreeing", "running", "stopping"
 # The phases in order. The run's phase is that of its slowest agent.
@@ -306,7 +308,7 @@ class Progress:
         self._live.update(table, refresh=True)
 
 
-def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
+def _accused(by_agent: Mapping[str, Mapping[str, object]]) -> dict[str, list[str]]:
     """Map each agent to the neighbours that reported a problem with it, for example that it is down.
     ``by_agent`` maps each reporting agent to the agents that it reported.
     """
@@ -322,7 +324,7 @@ def _more(others: Collection[str]) -> str:
     return f" and {len(others) - _NAMED} more" if len(others) > _NAMED else ""
 
 
-def _move(counter: Counter[Any], before: Any, after: Any) -> None:
+def _move(counter: Counter[T], before: T, after: T) -> None:
     """Decrement the counter's key ``before`` and increment ``after``. Delete a key whose count reaches 0."""
     if before != after:
         counter[before] -= 1

@@ -122,7 +122,7 @@ class VirtualStandingNetwork:
         limits = [site.device.limit for site in self.sites.values() if site.device.limit]
         return tuple(math.fsum(limit[index] for limit in limits) for index in range(self.config.size))
 
-    def call_at(self, time: float, action: Callable[[], Any]) -> None:
+    def call_at(self, time: float, action: Callable[[], None]) -> None:
         """Run an action at this Unix time, or as soon as possible if that has passed."""
         self.broker.call_later(max(0.0, time - self.now), action)
 
@@ -178,7 +178,7 @@ class VirtualStandingNetwork:
         site.client.subscribe(site.member.subscriptions())
         self._set_timer(site)
 
-    def set_input(self, name: str, update: Mapping[str, Any]) -> int | None:
+    def set_input(self, name: str, update: Mapping[str, object]) -> int | None:
         """Call ``Member.set_input`` and return its result. Return None if the member is down."""
         first: int | None = self._call(self.sites[name], Member.set_input, update)
         return first
@@ -193,7 +193,7 @@ class VirtualStandingNetwork:
             site.client.subscribe(site.member.subscriptions())
         site.config, site.pool = config, pool or site.pool
 
-    def _call(self, site: Site, method: Callable[..., Any], *arguments: Any) -> Any:
+    def _call(self, site: Site, method: Callable[..., object], *arguments: object) -> Any:
         """Call a method of the agent ``site.member`` if that agent is running. Then reschedule the agent's
         timer.
         """

@@ -29,7 +29,11 @@ def draw(rows: list[dict[str, Any]], path: Path) -> None:
     with page(path, (WIDTH, _HEIGHT)) as figure:
         axes = figure.subplots()
         for k, (agents, runs) in enumerate(sorted(found.items())):
-            look = {"color": PALETTE[k % len(PALETTE)], "marker": MARKERS[k % len(MARKERS)], "markersize": 6}
+            look: dict[str, Any] = {
+                "color": PALETTE[k % len(PALETTE)],
+                "marker": MARKERS[k % len(MARKERS)],
+                "markersize": 6,
+            }
             x = sorted(runs)
             y = [statistics.median(runs[rounds]) for rounds in x]
             axes.plot(

@@ -106,7 +106,7 @@ class NetworkFolder:
         """Return the paths of the login files of a member's agent and of its owner."""
         return self.path / "logins" / f"{member}.login", self.path / "logins" / f"{member}.owner.login"
 
-    def save(self, network: NetworkFile, data: Mapping[str, Any]) -> None:
+    def save(self, network: NetworkFile, data: Mapping[str, object]) -> None:
         """Save a new revision of the network file, and the login files of any new members. ``network`` is
         the parsed revision, and ``data`` is the same revision as TOML data.
 
@@ -184,7 +184,7 @@ def read_portable(path: Path) -> tuple[NetworkFile, dict[str, Any]]:
     return network, data
 
 
-def parse_edited(path: Path, data: Mapping[str, Any], hint: str = "") -> NetworkFile:
+def parse_edited(path: Path, data: Mapping[str, object], hint: str = "") -> NetworkFile:
     """Validate the TOML data that is about to be stored at ``path``.
 
     Raises:
@@ -224,8 +224,8 @@ def write_file(path: Path, content: bytes, mode: int = 0o600) -> None:
         raise UserError(f"{path}: cannot be written: {error.strerror}") from None
 
 
-def _format_network(data: Mapping[str, Any]) -> str:
-    def entries(table: Mapping[str, Any]) -> list[str]:
+def _format_network(data: Mapping[str, object]) -> str:
+    def entries(table: Mapping[str, object]) -> list[str]:
         return [
             line
             for key, value in table.items()

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.runner._study.simulation import Study
+    from vicinal.runner._study.summary import StudySummary
     from vicinal.topologies._input_table import InputTable
     from vicinal.topologies._network_file import NetworkFile
 
@@ -66,7 +67,8 @@ def main(arguments: argparse.Namespace) -> int:
         shutil.rmtree(folder, ignore_errors=True)
         raise
     history = History(study)
-    summary = summarise(study, history) | {"seed": seed, "overrides": arguments.overrides}
+    summary = summarise(study, history)
+    summary["seed"], summary["overrides"] = seed, arguments.overrides
     _store(study, summary, arguments.inputs)
     # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
     with contextlib.suppress(standard_streams.ReaderLeft):
@@ -103,7 +105,7 @@ def _load(arguments: argparse.Namespace) -> tuple[NetworkFile, InputTable]:
         sys.stderr.writelines(f"note: {note}\n" for note in notes if not arguments.quiet)
 
 
-def _store(study: Study, summary: dict[str, Any], table: Path) -> None:
+def _store(study: Study, summary: StudySummary, table: Path) -> None:
     """Save the summary. Also copy the network file and the input table, so that the simulation can be
     repeated.
     """

@@ -11,11 +11,13 @@ from vicinal.runner.show.table import _align_cells
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
+    from vicinal.runner._study.summary import StudySummary
+
 _MOST_MEMBERS, _MOST_OUTCOMES = 40, 6
 _UNCONFIRMED = ("unconfirmed", "fallback", "offline")
 
 
-def format_summary(summary: Mapping[str, Any], *, everybody: bool) -> str:
+def format_summary(summary: StudySummary, *, everybody: bool) -> str:
     """Format a simulation's summary as text: the outcome for each member, the outcome for each resource,
     and the results of the checks.
 
@@ -83,7 +85,7 @@ def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
     return {key: members[member][key] for key in ("confirmed", *statuses)}
 
 
-def _format_rows(rows: Sequence[Mapping[str, Any]]) -> list[str]:
+def _format_rows(rows: Sequence[Mapping[str, object]]) -> list[str]:
     """Format rows as an aligned table whose headings are the first row's keys. Omit empty columns."""
     header = [key for key in rows[0] if any(row.get(key) is not None for row in rows)]
     table = OutcomeText(
@@ -96,7 +98,7 @@ def _format_rows(rows: Sequence[Mapping[str, Any]]) -> list[str]:
     return [f"    {line}" for line in _align_cells(table)]
 
 
-def _format_cell(value: Any) -> str:
+def _format_cell(value: object) -> str:
     if isinstance(value, float):
         return f"{value + 0.0:.6g}"  # adding 0.0 turns -0.0 into 0.0
-    return "" if value is None else f"{value:,}" if isinstance(value, int) else _printable(value)
+    return "" if value is None else f"{value:,}" if isinstance(value, int) else _printable(str(value))

@@ -90,7 +90,7 @@ def _with_volumes(name: str, settings: dict[str, Any]) -> dict[str, Any]:
     return {**kept, "volumes": [*mounts, *settings.get("volumes", ())]}
 
 
-def _setup(recorder: dict[str, Any], volumes: list[str]) -> dict[str, Any]:
+def _setup(recorder: dict[str, object], volumes: list[str]) -> dict[str, object]:
     """Return the service that generates the secrets. It uses the recorder's image and limits."""
     inherited = ("image", "pull_policy", "read_only", "init", "cap_drop", "security_opt", "tmpfs", "deploy")
     return {

@@ -73,7 +73,7 @@ class SetupSettings:
         return loaded, plan
 
 
-def layout_of(plan: DeploymentPlan) -> dict[str, Any]:
+def layout_of(plan: DeploymentPlan) -> dict[str, object]:
     """Return the settings of a deployment plan that are written into compose.yaml. Changing any of them
     requires generating that file again.
     """

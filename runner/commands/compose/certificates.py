@@ -9,12 +9,15 @@ from __future__ import annotations
 import datetime
 import ipaddress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+
+    from cryptography import x509
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 
 # Certificates are backdated by this much to tolerate clock skew between machines.
 _SKEW = datetime.timedelta(hours=1)
@@ -81,7 +84,12 @@ class Authority:
         """Issue a client certificate whose common name is the user name."""
         return self._issue(user, [self._x509.oid.ExtendedKeyUsageOID.CLIENT_AUTH])
 
-    def _issue(self, name: str, purposes: list[Any], alternatives: Any = None) -> IssuedCertificate:
+    def _issue(
+        self,
+        name: str,
+        purposes: list[x509.ObjectIdentifier],
+        alternatives: x509.SubjectAlternativeName | None = None,
+    ) -> IssuedCertificate:
         x509, encoding = self._x509, self._serialization.Encoding.PEM
         key = self._ec.generate_private_key(self._ec.SECP256R1())
         authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
@@ -103,31 +111,32 @@ class Authority:
             ),
         )
 
-    def _begun(self, name: Any, key: Any) -> Any:
-        x509 = self._x509
+    def _begun(self, name: x509.Name, key: EllipticCurvePrivateKey) -> x509.CertificateBuilder:
+        extension = self._x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+        builder: x509.CertificateBuilder = self._x509.CertificateBuilder()
         return (
-            x509.CertificateBuilder()
-            .subject_name(name)
+            builder.subject_name(name)
             .issuer_name(self._name)
             .public_key(key.public_key())
-            .serial_number(x509.random_serial_number())
+            .serial_number(self._x509.random_serial_number())
             .not_valid_before(self._from)
             .not_valid_after(self._until)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            .add_extension(extension, critical=False)
         )
 
-    def _named(self, name: str) -> Any:
-        x509 = self._x509
+    def _named(self, name: str) -> x509.Name:
         # A common name is limited to 64 characters. Truncation is safe: TLS verifies the alternative names.
-        return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name[:64])])
+        common_name = self._x509.NameAttribute(self._x509.NameOID.COMMON_NAME, name[:64])
+        subject: x509.Name = self._x509.Name([common_name])
+        return subject
 
-    def _general(self, name: str) -> Any:
+    def _general(self, name: str) -> x509.GeneralName:
         try:
             return self._x509.IPAddress(ipaddress.ip_address(name))
         except ValueError:
             return self._x509.DNSName(name)
 
-    def _usage(self, **wanted: bool) -> Any:
+    def _usage(self, **wanted: bool) -> x509.KeyUsage:
         kinds = (
             *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment"),
             *("key_agreement", "key_cert_sign", "crl_sign", "encipher_only", "decipher_only"),

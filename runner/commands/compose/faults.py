@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 from vicinal.runner.launch import faults
@@ -69,7 +69,7 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTar
     )
 
 
-def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, Any]:
+def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, object]:
     """Return the settings with which the recorder's container injects faults. ``secrets`` is the directory
     that holds the recorder's TLS certificate.
     """
@@ -81,7 +81,7 @@ def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) 
     )
 
 
-def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
+def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, object]:
     """Return the extra Compose settings for the broker's container. They are empty unless the scenario
     injects a fault that kills the broker.
 

@@ -6,7 +6,7 @@ import hashlib
 import json
 import re
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
 from vicinal.broker import access
 from vicinal.broker.transport import Address
@@ -263,8 +263,8 @@ def _start(
     seat: HostPlan,
     parts: Mapping[str, AgentConfig],
     grants: Mapping[str, Grant],
-    place: Mapping[str, Any],
-) -> dict[str, Any]:
+    place: Mapping[str, object],
+) -> dict[str, object]:
     recovery, shared = loaded.spec.recovery, grants.get(seat.service)
     own: Sequence[str] = seat.agents if shared is None else ()
     return start_message(
@@ -286,5 +286,5 @@ def _credentials(grant: Grant) -> dict[str, str | None]:
     return {"user": grant.user, "password": grant.password, "client_id": grant.user}
 
 
-def _json(data: Any) -> str:
+def _json(data: object) -> str:
     return json.dumps(data, indent=1, allow_nan=False) + "\n"

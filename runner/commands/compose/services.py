@@ -47,7 +47,7 @@ _FILES, _FILES_PER_AGENT = 4096, 4
 _QUIET = {"attach": False}
 
 
-def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None) -> dict[str, Any]:
+def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None) -> dict[str, object]:
     """Build the contents of compose.yaml.
 
     Args:
@@ -84,7 +84,7 @@ def memory_of(agents: int) -> int:
     return base_memory(agents)
 
 
-def _process() -> dict[str, Any]:
+def _process() -> dict[str, object]:
     """Return the settings of every container: unprivileged, read-only, internal network, bounded logs."""
     return {
         "user": USER,
@@ -99,7 +99,7 @@ def _process() -> dict[str, Any]:
     }
 
 
-def _broker(plan: DeploymentPlan) -> dict[str, Any]:
+def _broker(plan: DeploymentPlan) -> dict[str, object]:
     # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
     # broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
@@ -123,7 +123,7 @@ def _broker(plan: DeploymentPlan) -> dict[str, Any]:
     }
 
 
-def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
+def _recorder(plan: DeploymentPlan, image: str) -> dict[str, object]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
     runs = ["--runs", "/runs", "--called", _RUNS_HERE]
     return {
@@ -144,7 +144,7 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
     }
 
 
-def _page(image: str) -> dict[str, Any]:
+def _page(image: str) -> dict[str, object]:
     """Return the web page service. It reads the run directory, observes the broker, and is published on
     localhost only.
     """
@@ -173,7 +173,7 @@ def _page(image: str) -> dict[str, Any]:
     }
 
 
-def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
+def _agent(plan: DeploymentPlan, image: str) -> dict[str, object]:
     """Return the settings shared by all agent services."""
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
     lives = ["--lives", f"{STORE}/lives"] if plan.restart else []
@@ -194,7 +194,7 @@ def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
     }
 
 
-def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
+def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, object]:
     volume = {"type": "volume", "source": _store(seat), "target": STORE}
     return {
         # Each container gets only its own agents' configuration.
@@ -203,13 +203,13 @@ def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
     }
 
 
-def _image(image: str) -> dict[str, Any]:
+def _image(image: str) -> dict[str, object]:
     # Never pull an image whose name has no registry or user prefix. Docker would fetch an unrelated image of
     # that name from Docker Hub.
     return {"image": image, **({"pull_policy": "never"} if "/" not in image else {})}
 
 
-def _build(checkout: str | None, target: str) -> dict[str, Any]:
+def _build(checkout: str | None, target: str) -> dict[str, object]:
     if checkout is None:
         return {}
     # Escape dollar signs, which Compose would otherwise interpolate.
@@ -220,23 +220,23 @@ def _build(checkout: str | None, target: str) -> dict[str, Any]:
     return {"build": {**build, "args": ["VICINAL_PYTHON_IMAGE"]}}
 
 
-def _restart(plan: DeploymentPlan) -> dict[str, Any]:
+def _restart(plan: DeploymentPlan) -> dict[str, object]:
     return {"restart": f"on-failure:{MOST_RESTARTS}"} if plan.restart else {}
 
 
-def _health(test: list[str], interval: str) -> dict[str, Any]:
+def _health(test: list[str], interval: str) -> dict[str, object]:
     return {"test": test, "interval": interval, "timeout": "5s", "retries": 6, "start_period": "60s"}
 
 
-def _after(*services: str) -> dict[str, Any]:
+def _after(*services: str) -> dict[str, object]:
     return {service: {"condition": "service_healthy"} for service in services}
 
 
-def _limits(cpus: str, mebibytes: int, pids: int) -> dict[str, Any]:
+def _limits(cpus: str, mebibytes: int, pids: int) -> dict[str, object]:
     return {"deploy": {"resources": {"limits": {"cpus": cpus, "memory": f"{mebibytes}M", "pids": pids}}}}
 
 
-def _files(agents: int) -> dict[str, Any]:
+def _files(agents: int) -> dict[str, object]:
     return {"ulimits": {"nofile": max(_FILES, _FILES_PER_AGENT * agents)}}
 
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 
 class AnchoredMapping(dict[str, Any]):
@@ -18,13 +21,13 @@ class AnchoredMapping(dict[str, Any]):
     """
 
     def __init__(
-        self, own: dict[str, Any], base: AnchoredMapping | None = None, name: str | None = None
+        self, own: Mapping[str, object], base: AnchoredMapping | None = None, name: str | None = None
     ) -> None:
         super().__init__({**(base or {}), **own})
         self.own, self.base, self.name = own, base, name
 
 
-def dump(document: dict[str, Any], comment: str) -> str:
+def dump(document: Mapping[str, object], comment: str) -> str:
     """Return a document as YAML with a header comment. Parsing it gives ``document`` as plain data.
 
     Raises:
@@ -37,16 +40,16 @@ def dump(document: dict[str, Any], comment: str) -> str:
         raise UserError("compose files need the package pyyaml: pip install 'vicinal[compose]'") from None
 
     class Dumper(yaml.SafeDumper):  # type: ignore[misc]  # PyYAML ships no types
-        def ignore_aliases(self, data: Any) -> bool:
+        def ignore_aliases(self, data: object) -> bool:
             return not (isinstance(data, AnchoredMapping) and data.name is not None)
 
-        def generate_anchor(self, node: Any) -> str:
+        def generate_anchor(self, node: yaml.Node) -> str:
             return str(node.anchor_name)
 
         def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
             super().increase_indent(flow, False)  # indent list items below their key
 
-    def represent(dumper: Any, table: AnchoredMapping) -> Any:
+    def represent(dumper: Dumper, table: AnchoredMapping) -> yaml.Node:
         node = dumper.represent_dict(table.own.items())
         node.anchor_name = table.name
         if table.base is not None:

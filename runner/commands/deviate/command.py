@@ -6,14 +6,14 @@ import argparse
 import json
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner import given
 from vicinal.runner._platform import require_posix
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from rich.console import Console
 
@@ -144,7 +144,7 @@ def main(arguments: argparse.Namespace) -> int:
     return 0 if report.held_peaks_at_honesty else 1
 
 
-def _line(errors: Console) -> Any:
+def _line(errors: Console) -> Callable[[str], None]:
     return lambda text: errors.print(text, style="dim", markup=False, highlight=False)
 
 

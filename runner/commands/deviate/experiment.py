@@ -7,7 +7,7 @@ from __future__ import annotations
 import functools
 import math
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.strategies import STRATEGIES, Strategy, build
 from vicinal.interface.strategies.deviating import protocol_of, with_strategy
@@ -133,7 +133,7 @@ class DeviationReport:
             return None
         return math.fsum(g for i, g in gains.items() if (i in self.agents) == deviators)
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the experiment's results as a JSON-serialisable dict."""
         gain, agent, size = self.best_held
         return {
@@ -228,7 +228,7 @@ def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
     return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
 
 
-def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, Any]:
+def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, object]:
     """Describe the deviating agents' strategy as plain data: its name, the size of the deviation and a random
     seed. ``build`` creates the strategy from this description.
 

@@ -9,8 +9,10 @@ from vicinal.runner.commands.deviate.experiment import shown_agents
 from vicinal.runner.show.figures.canvas import WIDTH, page
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
+
+    from matplotlib.axes import Axes
 
     from vicinal.runner.commands.deviate.experiment import DeviationReport
 
@@ -97,12 +99,12 @@ def _or_nan(value: float | None) -> float:
 
 
 def _line(
-    axes: Any,
+    axes: Axes,
     sizes: Sequence[float],
     values: Sequence[float],
     rest: Sequence[bool],
     label: str,
-    style: dict[str, Any],
+    style: Mapping[str, Any],
 ) -> None:
     axes.plot(sizes, values, label=label, linewidth=1.8, markersize=6, **style)
     hollow = [(s, v) for s, v, ok in zip(sizes, values, rest, strict=True) if not ok]
@@ -111,7 +113,7 @@ def _line(
         axes.plot(*zip(*hollow, strict=True), markersize=6, markerfacecolor="white", zorder=3, **marks)
 
 
-def _scale(axes: Any, values: Sequence[float]) -> None:
+def _scale(axes: Axes, values: Sequence[float]) -> None:
     """Switch to a symmetric log y-axis if the plotted losses are much larger than the gains. The axis stays
     linear over the range of the gains.
     """

@@ -66,7 +66,7 @@ class TrialResult:
     tax_sum: float | None
     unit: str = "rounds"
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the outcome as JSON data."""
         return asdict(self)
 
@@ -113,7 +113,7 @@ class ExperimentSetup:
         outcome = self.loaded.family._declared_outcome
         return "allocation" if outcome is None or outcome.allocation is None else outcome.allocation.name
 
-    def _read_payment(self, fields: Mapping[str, Any]) -> float | None:
+    def _read_payment(self, fields: Mapping[str, float]) -> float | None:
         """Return an agent's payment from its final result or from one round of its telemetry. Return None if
         the payment field that the mechanism declares is absent.
         """

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker._platform import NEEDS_POSIX, is_posix
 from vicinal.runner.commands.doctor.finding import Diagnosis
@@ -13,6 +13,8 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
+
+    from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """\
 Check whether this machine can run a network of agents: package versions,
@@ -49,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
 
 
-def main(arguments: argparse.Namespace, loaded: Any = None) -> int:
+def main(arguments: argparse.Namespace, loaded: LoadedScenario | None = None) -> int:
     """Run and print all diagnostics. Return 1 if a requirement is not met, otherwise 0.
 
     Args:
@@ -68,7 +70,7 @@ def main(arguments: argparse.Namespace, loaded: Any = None) -> int:
     return 1 if broken else 0
 
 
-def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Diagnosis]:
+def examine(runs: Path, hosts: int | None, loaded: LoadedScenario | None = None) -> list[Diagnosis]:
     """Run all diagnostics and return their results in display order.
 
     Args:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass
-from typing import Any, Literal
+from typing import Literal
 
 # The status of a checked component. ``broken`` means that runs will fail, ``poor`` that runs will be slow or
 # sometimes fail, and ``absent`` that an optional component is missing.
@@ -26,6 +26,6 @@ class Diagnosis:
     found: str
     todo: str = ""
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the diagnosis as a JSON-serialisable dict."""
         return asdict(self)

@@ -146,7 +146,7 @@ class SimulationCase:
         """
         return self.slow is not None and not self.events and not self.finale and not self.faults.loss
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> dict[str, object]:
         """Return the case's parameters as JSON-serialisable data."""
         part = next(iter(self.instance.parts.values()))
         return {
@@ -169,7 +169,11 @@ class SimulationCase:
     def text(self) -> str:
         """Format the case's parameters as readable lines."""
         drawn = self.describe()
-        timed = [(key, event) for key in ("events", "finale") for event in drawn.pop(key)]
+        del drawn["events"], drawn["finale"]
+        schedules = {"events": self.events, "finale": self.finale}
+        timed = [
+            (key, event.model_dump(mode="json")) for key, events in schedules.items() for event in events
+        ]
         return "\n".join(f"  {key}: {json.dumps(value)}" for key, value in [*drawn.items(), *timed])
 
 

@@ -124,7 +124,7 @@ class FreeWatch(Watch):
                     f"{where}: early stop: in round {round_} of the stopping rule {late[0]} had not converged"
                 )
 
-    def _of(self, epoch: int, agent: AgentId, round_: int) -> list[Any]:
+    def _of(self, epoch: int, agent: AgentId, round_: int) -> list[object]:
         return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
 
     def at_the_end(self, world: World) -> None:

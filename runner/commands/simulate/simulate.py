@@ -9,7 +9,7 @@ import traceback
 from collections import Counter
 from dataclasses import asdict, dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker._platform import limit_pool_size
 from vicinal.broker.virtual import Stalled
@@ -220,7 +220,7 @@ class Tally:
         self.instances["/".join(verdict.instance.split("/")[:2])] += 1
         self.faults.update(verdict.faults)
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> dict[str, object]:
         """Return the totals as a JSON-serialisable dict."""
         return {
             **asdict(self),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import abc
 import hashlib
 import struct
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.node.driver.states import GONE, JOINING, LINGERING
 from vicinal.runner.commands.simulate.instances import hash_of
@@ -205,7 +205,7 @@ class RoundsWatch(Watch):
             self.violate(f"the agents stopped in rounds {sorted(rounds)}")
 
 
-def same_bits(value: Any) -> str:
+def same_bits(value: object) -> str:
     """Convert a value to a string, so that comparing such strings compares floats bit for bit.
 
     This works because a float's ``repr`` is exact and distinguishes -0.0 from 0.0.

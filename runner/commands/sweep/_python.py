@@ -100,7 +100,7 @@ def _warn(text: str) -> None:
     logging.getLogger("vicinal").warning("%s", text)
 
 
-def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) -> Source:
+def _freeze(source: object, problem: Mapping[str, Any], settings: Sequence[str]) -> Source:
     """Return the scenario in a form that can be sent to worker processes: a path, a name or JSON text.
     Random inputs are not drawn here, so that each seed gets different ones.
     """
@@ -115,7 +115,7 @@ def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) ->
     return InlineScenario(loaded.path, json.dumps(from_python._sections(loaded.spec)), folders)
 
 
-def _format(value: Any) -> str:
+def _format(value: object) -> str:
     """Format a parameter value as it would be typed on the command line, so that ``vicinal sweep`` can resume
     a sweep that was started from Python.
     """
@@ -124,13 +124,13 @@ def _format(value: Any) -> str:
     return format_value(plain(value))
 
 
-def _format_axis(key: str, values: Any) -> str:
+def _format_axis(key: str, values: object) -> str:
     if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
         raise UserError(f"grid[{key!r}]: got {values!r}; expected a list of values")
     return f"{key}={','.join(map(_format, values))}"
 
 
-def _list_seeds(seeds: Any) -> list[int]:
+def _list_seeds(seeds: object) -> list[int]:
     given = plain(list(seeds) if isinstance(seeds, Iterable) else seeds)
     listed = list(range(given)) if isinstance(given, int) else given
     if not (isinstance(listed, list) and listed and all(isinstance(s, int) and s >= 0 for s in listed)):
@@ -193,11 +193,11 @@ def plot_sweep(
         raise UserError(str(error)) from None
     except OSError as error:
         raise UserError(f"{out}: cannot be written: {error.strerror or error}") from None
-    figure._repr_png_ = partial(_png, figure)
+    figure._repr_png_ = partial(_png, figure)  # type: ignore[attr-defined]
     return figure
 
 
-def _read_table(runs: Any) -> Any:
+def _read_table(runs: object) -> pa.Table:
     if not isinstance(runs, str | Path):
         return runs.to_arrow() if hasattr(runs, "to_arrow") else pa.table(runs)
     try:

@@ -5,7 +5,7 @@ settings.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.commands.sweep._released import RELEASED_CONTENT
 from vicinal.runner.commands.sweep._source import load_source
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.runner.commands.sweep.cell import SweepPlan
+    from vicinal.runner.commands.sweep.finished_cells import SweepIdentity
     from vicinal.runner.commands.sweep.grid import Grid
     from vicinal.topologies import LoadedScenario
 
@@ -58,7 +59,7 @@ def default_directory(
             stored = _read_manifest(manifest)
         except UserError:
             continue  # Skip an unreadable sweep.json, so that it cannot block a different sweep.
-        former = {**current, "scenario": stored["text"]}
+        former: SweepIdentity = {**current, "scenario": stored["text"]}
         named = {f"{name.partition(':')[0]}.py" for name in loaded._own_classes()}
         if not stored.get("includes_imports") or stored["modules"] == current["modules"]:
             former["modules"] = {name: digest for name, digest in current["modules"].items() if name in named}
@@ -68,7 +69,7 @@ def default_directory(
     return own
 
 
-def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
+def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
     """Return the settings that identify the requested sweep (see ``identity``). The sweep stored in
     ``directory`` can resume only if its settings match them.
 
@@ -84,7 +85,7 @@ def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -
 
 
 def _same_scenario(
-    directory: Path, stored: Mapping[str, Any], plan: SweepPlan, loaded: LoadedScenario
+    directory: Path, stored: Mapping[str, object], plan: SweepPlan, loaded: LoadedScenario
 ) -> bool:
     current = identity(plan, loaded)
     content = current["scenario"]

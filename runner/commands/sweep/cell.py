@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.sweep.grid import Cell
     from vicinal.runner.judge.result import Result
+    from vicinal.topologies import LoadedScenario
 
 Row = dict[str, Any]
 
@@ -115,10 +116,10 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     return row
 
 
-def _play(plan: SweepPlan, loaded: Any, stopped: Callable[[], bool]) -> Result:
+def _play(plan: SweepPlan, loaded: LoadedScenario, stopped: Callable[[], bool]) -> Result:
     # Make the run id as long as the ids of `vicinal run`. Every message contains the id, so its length
     # affects the byte counts.
-    spec, run = loaded.spec, f"{loaded.spec.name[:32]}-00000000-000000-0000"
+    spec, run = loaded.spec, f"{str(loaded.spec.name)[:32]}-00000000-000000-0000"
     roll = MembershipLog()
     parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
     if plan.lockstep:
@@ -182,5 +183,5 @@ def _off(result: Result) -> float | None:
     return next((quantity.off for quantity in result.quantities), None)
 
 
-def _finite(value: Any) -> Any:
+def _finite(value: object) -> object:
     return None if isinstance(value, float) and not math.isfinite(value) else value

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
+    from vicinal.runner.commands.sweep.statistics import Estimate, ParameterGroup
+
 
 DESCRIPTION = """\
 Run a scenario for every combination of parameters and every seed, in parallel.
@@ -217,7 +219,7 @@ def _report(
 
 def show(
     plain: dict[str, Any],
-    summary: Sequence[dict[str, Any]],
+    summary: Sequence[ParameterGroup],
     keys: Sequence[str],
     metrics: Sequence[str],
     rows: Sequence[dict[str, Any]],
@@ -260,14 +262,14 @@ def _short(keys: Sequence[str]) -> list[str]:
     return last if len(set(last)) == len(last) else list(keys)
 
 
-def interval_text(found: Any) -> str:
+def interval_text(found: Estimate) -> str:
     """Format an estimate as ``mean ± half-width``, or ``mean [low, high]`` if it is asymmetric.
 
     Return only the mean if all runs agree, and ``-`` if there is no value.
     """
     if found.mean is None:
         return "-"
-    if found.low is None or not found.deviation:
+    if found.low is None or found.high is None or not found.deviation:
         return f"{found.mean:.4g}"
     below, above = found.mean - found.low, found.high - found.mean
     if abs(below - above) <= 0.005 * max(below, above):

@@ -10,7 +10,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from vicinal.runner.commands.sweep.statistics import Estimate
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+    from vicinal.runner.commands.sweep.statistics import Estimate, ParameterGroup
 
 # Use a logarithmic axis if the largest value exceeds the smallest by more than this factor.
 WIDE = 20.0
@@ -19,7 +22,7 @@ MOST_LINES = len(PALETTE)
 
 def draw(
     name: str,
-    summary: Sequence[dict[str, Any]],
+    summary: Sequence[ParameterGroup],
     keys: Sequence[str],
     metrics: Sequence[str],
     interval: str,
@@ -44,16 +47,16 @@ def draw(
 
 
 def _draw_panels(
-    figure: Any,
+    figure: Figure,
     name: str | None,
-    summary: Sequence[dict[str, Any]],
+    summary: Sequence[ParameterGroup],
     keys: Sequence[str],
     metrics: Sequence[str],
     interval: str,
 ) -> None:
     """Draw one panel per metric on an empty figure. Add a title unless ``name`` is None."""
     first = keys[0] if keys else None
-    lines: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
+    lines: dict[tuple[object, ...], list[ParameterGroup]] = {}
     for entry in summary:
         lines.setdefault(tuple(entry["parameters"][key] for key in keys[1:]), []).append(entry)
     places: list[Any] = (
@@ -105,13 +108,13 @@ def _draw_panels(
 
 
 def _line(
-    axes: Any,
+    axes: Axes,
     k: int,
     label: str,
-    entries: Sequence[dict[str, Any]],
+    entries: Sequence[ParameterGroup],
     first: str | None,
     metric: str,
-    places: Sequence[Any],
+    places: Sequence[object],
     numeric: bool,
 ) -> bool:
     """Plot one metric's means with error bars as a line, and return whether the line has any points."""
@@ -121,7 +124,7 @@ def _line(
         if found.mean is None:
             continue
         place = entry["parameters"][first] if first else ""
-        x.append(place if numeric else places.index(place))
+        x.append(place if numeric and isinstance(place, int | float) else places.index(place))
         y.append(found.mean)
         below.append(found.mean - found.low if found.low is not None else 0.0)
         above.append(found.high - found.mean if found.high is not None else 0.0)
@@ -141,7 +144,7 @@ def _line(
     return bool(x)
 
 
-def _label(keys: Sequence[str], values: Sequence[Any]) -> str:
+def _label(keys: Sequence[str], values: Sequence[object]) -> str:
     return ", ".join(f"{key.rpartition('.')[2]} = {value}" for key, value in zip(keys, values, strict=True))
 
 

@@ -14,7 +14,7 @@ import json
 import os
 import tomllib
 from importlib.metadata import version
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypedDict
 
 from vicinal.broker._platform import lock_file
 from vicinal.runner.commands.sweep.cell import COLUMNS, METRICS
@@ -38,13 +38,33 @@ _COMPARED = ("scenario", "modules", "overrides", "mode")
 _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
 
 
-def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
+class _ImportsFlag(TypedDict, total=False):
+    """Whether a sweep's hashes of the user's modules also cover the modules that those import."""
+
+    includes_imports: bool
+
+
+class SweepIdentity(_ImportsFlag):
+    """The settings that identify a sweep, as stored in ``sweep.json``."""
+
+    format: int
+    scenario: str
+    text: str
+    defaults: int | None
+    counts_steps: bool
+    modules: Mapping[str, str]
+    overrides: list[str]
+    mode: str
+
+
+def identity(plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
     """Return the settings that identify a sweep. A stored sweep resumes only if they are unchanged. They
     exclude the parameter grid and the seeds, which may change.
     """
     modules = loaded._bundle.digests
     content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
     content.pop("title", None)
+    imports: _ImportsFlag = {"includes_imports": True} if modules else {}
     return {
         "format": FORMAT,
         "scenario": _digest(json.dumps(content, default=str).encode()),
@@ -53,13 +73,13 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
         "defaults": plan.defaults or loaded.spec.defaults,
         "counts_steps": plan.counts_steps,
         "modules": modules,
-        **({"includes_imports": True} if modules else {}),
+        **imports,
         "overrides": list(plan.overrides),
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
 
 
-def name_of(loaded: LoadedScenario, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> str:
+def name_of(loaded: LoadedScenario, what: SweepIdentity, grid: Grid, seeds: Sequence[int]) -> str:
     """Return the default name of a sweep's directory. The name depends on the scenario, options, grid and
     seeds, but not on vicinal's version.
     """
@@ -126,10 +146,10 @@ class FinishedCells:
         UserError: if the directory has unrelated contents or another sweep is using it.
     """
 
-    def __init__(self, directory: Path, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> None:
+    def __init__(self, directory: Path, what: SweepIdentity, grid: Grid, seeds: Sequence[int]) -> None:
         self.directory = directory
         self.done: dict[Cell, Row] = {}
-        self._what = dict(what)
+        self._what = what.copy()
         self._asked = {
             "version": version("vicinal"),
             "grid": {k: list(v) for k, v in grid.items()},
@@ -175,7 +195,7 @@ class FinishedCells:
         # not of their imports. Let it resume if the hashed modules are unchanged.
         if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
             before["modules"] = self._what["modules"]
-        differs = [key for key in _COMPARED if before[key] != self._what[key]]
+        differs = [key for key in _COMPARED if before[key] != self._what.get(key)]
         if before["format"] == 1 and differs == ["scenario"]:
             hint = " (if only the title has changed, resume once with the old title)"
         if differs:
@@ -183,7 +203,8 @@ class FinishedCells:
                 f"{self.directory}: contains a sweep that differs in its {' and '.join(differs)}; "
                 f"choose another --out{hint}"
             )
-        self._what |= {key: before[key] for key in ("defaults", "counts_steps", "text")}
+        for kept in ("defaults", "counts_steps", "text"):
+            self._what[kept] = before[kept]
 
     def _read(self) -> None:
         self._file.seek(0)

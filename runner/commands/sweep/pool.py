@@ -16,6 +16,7 @@ from vicinal.runner.errors import Interrupted
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator
     from concurrent.futures import Future
+    from multiprocessing.synchronize import Event
 
     from vicinal.runner.commands.sweep.cell import Row, SweepPlan
     from vicinal.runner.commands.sweep.grid import Cell
@@ -97,7 +98,7 @@ def _pool(
         executor.shutdown(cancel_futures=True)
 
 
-def _begin(stop: Any) -> None:
+def _begin(stop: Event) -> None:
     global _stop
     _stop = stop
     workers.begin()

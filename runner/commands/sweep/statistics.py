@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypedDict
 
 import numpy as np
 
@@ -34,6 +34,16 @@ class Estimate:
     deviation: float | None = None
     low: float | None = None
     high: float | None = None
+
+
+class ParameterGroup(TypedDict):
+    """The summary of a sweep's runs for one combination of parameter values."""
+
+    parameters: dict[str, object]
+    runs: int
+    failed: int
+    broken: int
+    metrics: dict[str, Estimate]
 
 
 def estimate(values: Sequence[float], interval: str = "student") -> Estimate:
@@ -111,7 +121,7 @@ def _integral(freedom: int, end: float) -> float:
 
 def summarise(
     rows: Sequence[dict[str, Any]], keys: Sequence[str], metrics: Sequence[str], interval: str
-) -> list[dict[str, Any]]:
+) -> list[ParameterGroup]:
     """Group a sweep's runs by their parameter values, and estimate each metric's mean in each group. The
     groups are returned in order of first appearance.
 

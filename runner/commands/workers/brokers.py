@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from contextlib import AsyncExitStack
 
+    from distributed import Future
+
+    from vicinal.broker.embedded import Server
     from vicinal.runner.commands.workers.scheduler import Scheduler
 
 # The value of --listen that starts a broker server on each worker machine.
@@ -53,7 +56,7 @@ class BrokerEndpoints:
     errands: Sequence[Any] = ()
     embedded: EmbeddedBroker | None = None
 
-    def place(self, machine: str) -> dict[str, Any]:
+    def place(self, machine: str) -> dict[str, object]:
         """Return the settings with which the agents on a worker machine connect to the broker.
 
         If that machine runs a server of the broker cluster, its agents try that server first. The format is
@@ -79,7 +82,7 @@ def somebody_elses(address: Address) -> BrokerEndpoints:
 
 
 async def embedded(
-    stack: AsyncExitStack, run: str, grants: Sequence[access.Grant], listen: str, server: Any, port: int
+    stack: AsyncExitStack, run: str, grants: Sequence[access.Grant], listen: str, server: Server, port: int
 ) -> BrokerEndpoints:
     """Start a broker on this machine. It uses TLS unless it listens on loopback.
 
@@ -156,7 +159,7 @@ async def on_machines(
     return BrokerEndpoints(address, files=files, servers=servers, errands=tuple(placed.values()))
 
 
-async def _until_ready(address: Address, serving: Any) -> None:
+async def _until_ready(address: Address, serving: Future[object]) -> None:
     """Retry connecting to a server until it accepts a connection.
 
     Raises:
@@ -164,7 +167,7 @@ async def _until_ready(address: Address, serving: Any) -> None:
     """
     deadline, said = time.monotonic() + START_TIMEOUT, ""
     while time.monotonic() < deadline:
-        if serving.done():
+        if serving.done():  # type: ignore[no-untyped-call]
             ended = await serving
             raise UserError(f"the server at {address} did not start: {ended.said}")
         transport = make_transport("gmqtt", address, secrets.token_hex(8), lambda topic, payload: None)

@@ -31,6 +31,8 @@ from vicinal.runner.launch import open_files
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
+    from distributed import Worker
+
     from vicinal.broker.access import Grant
 
 LOOK_EVERY = 0.25
@@ -59,7 +61,7 @@ class TaskExit:
     said: str
 
 
-def pack(message: Mapping[str, Any]) -> bytes:
+def pack(message: Mapping[str, object]) -> bytes:
     """Compress an agent process's configuration (its start message) for transfer to a Dask worker. With 1,000
     agents, the message shrinks to a tenth of its size.
     """
@@ -177,7 +179,7 @@ def free_ports(host: str, count: int) -> list[int]:
         return [sock.getsockname()[1] for sock in held]
 
 
-async def end(run: str, dask_worker: Any) -> None:
+async def end(run: str, dask_worker: Worker) -> None:
     """Stop a run's tasks on this Dask worker, wait until they have ended, and delete the agents' saved state.
     Dask supplies the argument ``dask_worker``.
     """
@@ -226,7 +228,7 @@ def _first(stores: Path) -> bool:
     return True
 
 
-def _stores(run: str, worker: Any) -> Path:
+def _stores(run: str, worker: Worker) -> Path:
     """Return the directory in which a run's agents save their state. It lies beside the Dask workers' own
     directories, so that a replacement worker on the same machine finds it.
     """

@@ -53,7 +53,7 @@ class WorkerHosts:
         scheduler: Scheduler,
         run: str,
         shares: Sequence[Sequence[str]],
-        message_for: Callable[[int, int, str], dict[str, Any]],
+        message_for: Callable[[int, int, str], dict[str, object]],
         files: Mapping[str, bytes],
         *,
         durable: bool,

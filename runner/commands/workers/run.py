@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.broker import access
 from vicinal.broker.transport import BrokerError
@@ -199,7 +199,7 @@ def _message(
     host: int,
     life: int,
     machine: str,
-) -> dict[str, Any]:
+) -> dict[str, object]:
     """Build the configuration message for one start or restart of an agent process. The Dask worker later
     fills in the local paths, including the directories for the agents' saved state.
     """

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from types import TracebackType
 
+    from distributed import Future
+
 SCHEMES = {"dask": "tcp", "dask+tls": "tls"}
 PORT = 8786
 # Seconds to wait for the scheduler to reply, and seconds to wait for the workers to stop their tasks.
@@ -120,13 +122,16 @@ class Scheduler:
         """Call a function on these workers concurrently. Return each worker's value or exception."""
         return await self._client.run(function, *arguments, workers=list(workers), on_error="return")
 
-    def place(self, worker: str, name: str, function: Callable[..., Any], *arguments: Any) -> Any:
+    def place(
+        self, worker: str, name: str, function: Callable[..., object], *arguments: object
+    ) -> Future[object]:
         """Submit a task to one worker and return its future, which stays pending if the worker is lost."""
-        return self._client.submit(
+        future: Future[object] = self._client.submit(
             function, *arguments, key=name, workers=[worker], allow_other_workers=False, pure=False
         )
+        return future
 
-    async def end(self, run: str, errands: Sequence[Any], function: Callable[..., Any]) -> None:
+    async def end(self, run: str, errands: Sequence[Future[object]], function: Callable[..., object]) -> None:
         """Cancel tasks and wait until the workers have stopped them.
 
         Args:

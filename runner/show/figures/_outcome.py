@@ -19,6 +19,9 @@ from vicinal.runner.show.figures.canvas import ORANGE, PALETTE, inches_of
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
+    from matplotlib.axes import Axes
+    from matplotlib.axis import Axis
+
     from vicinal.interface.outcome import NamedColumn, OutcomeTable
     from vicinal.runner.show.figures.run import Run
 
@@ -92,9 +95,9 @@ def _plan_vector(table: OutcomeTable, column: NamedColumn, labels: Mapping[str, 
 
 def _draw_bars(
     labels: Mapping[str, str],
-    runs: Sequence[Mapping[str, Any]],
+    runs: Sequence[Mapping[str, object]],
     hatched: frozenset[str],
-    axes: Any,
+    axes: Axes,
     inches: float,
 ) -> None:
     # Draw each run's bars as one PolyCollection, because ``axes.bar`` is slow with thousands of agents.
@@ -118,7 +121,7 @@ def _draw_bars(
 
 
 def _draw_grid(
-    labels: Mapping[str, str], column: NamedColumn, drawn: Mapping[str, Any], axes: Any, inches: float
+    labels: Mapping[str, str], column: NamedColumn, drawn: Mapping[str, str], axes: Axes, inches: float
 ) -> None:
     entries = list(column.entries)
     cells: list[list[Any]] = [[column.entries[entry].get(i) for entry in entries] for i in labels]
@@ -151,9 +154,9 @@ def _draw_grid(
     _label_ticks(axes.yaxis, list(labels.values()), inches)
 
 
-def _label_ticks(axis: Any, names: Sequence[str], inches: float) -> None:
+def _label_ticks(axis: Axis, names: Sequence[str], inches: float) -> None:
     """Label as many positions as fit along the axis."""
     step = max(1, math.ceil(len(names) / (_LABELS_PER_INCH * inches)))
     shown = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in names[::step]]
-    crowded = axis.axis_name == "x" and len(shown) * (1 + max(map(len, shown))) > 13 * inches
+    crowded = axis is axis.axes.xaxis and len(shown) * (1 + max(map(len, shown))) > 13 * inches
     axis.set_ticks(range(0, len(names), step), shown, rotation=90 if crowded else 0, parse_math=False)

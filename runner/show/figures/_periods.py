@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from itertools import cycle
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.runner.show.figures.canvas import DASHES, PALETTE
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
     from vicinal.interface._chart import PeriodChart
     from vicinal.runner.show.figures.run import Run
 
@@ -19,7 +21,7 @@ def list_charts(run: Run) -> list[PeriodChart]:
     return run.result.family.list_period_charts(run.loaded.game(), run.result) if run.ended else []
 
 
-def draw_chart(chart: PeriodChart, axes: Any, inches: float) -> None:
+def draw_chart(chart: PeriodChart, axes: Axes, inches: float) -> None:
     """Draw a chart's stacked bars and stepped lines over time periods, with a legend on the right."""
     above, below, handles = np.zeros(1), np.zeros(1), []
     for k, (label, layer) in enumerate(chart.stacked.items()):

@@ -20,7 +20,12 @@ from vicinal.runner.record.files import complete
 if TYPE_CHECKING:
     import os
     from collections.abc import Iterator, Mapping, Sequence
+    from types import ModuleType
 
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+    from matplotlib.patheffects import AbstractPathEffect
+    from numpy.typing import NDArray
     from rich.console import Console
 
 # The Okabe-Ito palette is distinguishable under all common forms of colour blindness. Lines also differ in
@@ -114,7 +119,7 @@ class FigureStyle:
         return round(_DPI * max(1.0, WIDTH / self.width))
 
     @property
-    def style(self) -> dict[str, Any]:
+    def style(self) -> dict[str, object]:
         """The matplotlib rcParams for this style."""
         found = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
         if self.font is not None:
@@ -181,7 +186,7 @@ def drawable(errors: Console) -> bool:
     return True
 
 
-def matplotlib_or_say() -> Any:
+def matplotlib_or_say() -> ModuleType:
     """Import and return matplotlib.
 
     Raises:
@@ -197,9 +202,9 @@ def matplotlib_or_say() -> Any:
 def page(
     path: str | os.PathLike[str],
     inches: tuple[float, float],
-    style: Mapping[str, Any] = STYLE,
+    style: Mapping[str, object] = STYLE,
     dpi: int = _DPI,
-) -> Iterator[Any]:
+) -> Iterator[Figure]:
     """Yield a new figure, and save it atomically if the ``with`` block exits without an exception.
 
     Args:
@@ -219,14 +224,14 @@ def page(
         save(figure, path, dpi)
 
 
-def blank(inches: tuple[float, float]) -> Any:
+def blank(inches: tuple[float, float]) -> Figure:
     """Create an empty figure without pyplot, which has global state and doubles the import time."""
-    figure = importlib.import_module("matplotlib.figure").Figure(figsize=inches, layout="constrained")
+    figure: Figure = importlib.import_module("matplotlib.figure").Figure(figsize=inches, layout="constrained")
     importlib.import_module("matplotlib.backends.backend_agg").FigureCanvasAgg(figure)
     return figure
 
 
-def save(figure: Any, path: str | os.PathLike[str], dpi: int = _DPI) -> None:
+def save(figure: Figure, path: str | os.PathLike[str], dpi: int = _DPI) -> None:
     """Save a figure atomically, without a timestamp so that the file is reproducible.
 
     Raises:
@@ -246,23 +251,25 @@ def power(value: float) -> str:
     return rf"${factor}10^{{{int(exponent)}}}$"
 
 
-def halo() -> Any:
+def halo() -> AbstractPathEffect:
     """Return a white outline effect that keeps text legible over curves."""
     effects = importlib.import_module("matplotlib.patheffects")
-    return effects.withStroke(linewidth=2.2, foreground="white")
+    outline: AbstractPathEffect = effects.withStroke(linewidth=2.2, foreground="white")
+    return outline
 
 
-def shades(count: int) -> Any:
+def shades(count: int) -> NDArray[np.float64]:
     """Return ``count`` RGBA colours from dark to light, omitting those too light to see on white."""
-    return importlib.import_module("matplotlib").colormaps[SHADES](np.linspace(0.0, 0.78, max(count, 1)))
+    colour_map = importlib.import_module("matplotlib").colormaps[SHADES]
+    return np.asarray(colour_map(np.linspace(0.0, 0.78, max(count, 1))))
 
 
-def narrow(axes: Any) -> bool:
+def narrow(axes: Axes) -> bool:
     """Return whether the axes are too narrow for annotations, as in a single-column figure."""
     return inches_of(axes)[0] < _NARROW
 
 
-def inches_of(axes: Any) -> tuple[float, float]:
+def inches_of(axes: Axes) -> tuple[float, float]:
     """Return the width and height of the axes in inches, before the layout is adjusted for labels."""
     size = axes.get_window_extent()
     return float(size.width / axes.figure.dpi), float(size.height / axes.figure.dpi)
@@ -276,14 +283,14 @@ def _brief(text: str) -> str:
     return textwrap.fill(name.rstrip(","), _SHORT) + (f"\n{more}" if 0 < len(more) <= _SHORT else "")
 
 
-def name_axis(axes: Any, text: str, inches: float) -> None:
+def name_axis(axes: Axes, text: str, inches: float) -> None:
     """Label the y axis, moving the unit to a second line if the label does not fit."""
     size = importlib.import_module("matplotlib").rcParams["font.size"]
     long = 0.55 * size / 72 * len(text) > inches  # a character is about half as wide as it is high
     axes.set_ylabel(text.replace(" (", "\n(") if long else text)
 
 
-def label_ends(axes: Any, labels: Sequence[Label], inches: float) -> None:
+def label_ends(axes: Axes, labels: Sequence[Label], inches: float) -> None:
     """Place each label to the right of its curve, avoiding overlaps.
 
     Args:

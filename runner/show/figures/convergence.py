@@ -34,6 +34,9 @@ from vicinal.runner.show.figures.measures import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from matplotlib.axes import Axes
+    from numpy.typing import NDArray
+
     from vicinal.interface.legend import Quantity
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.figures.run import Run
@@ -79,7 +82,7 @@ def _distance(run: Run, quantity: Quantity) -> Errors:
     return deviations(run.record, quantity.name, quantity.targets, relative=quantity.relative)
 
 
-def _spread(result: Result, estimates: Any, agents: Sequence[str]) -> Any:
+def _spread(result: Result, estimates: NDArray[np.float64], agents: Sequence[str]) -> NDArray[np.float64]:
     """Return, for each round, the largest difference between the estimates of two agents in the same
     connected component.
     """
@@ -94,7 +97,7 @@ def _spread(result: Result, estimates: Any, agents: Sequence[str]) -> Any:
     return largest(spreads)
 
 
-def draw_convergence(axes: Any, run: Run, inches: float) -> None:
+def draw_convergence(axes: Axes, run: Run, inches: float) -> None:
     """Draw the error curves of one run and a line at its tolerance."""
     labels: list[Label] = []
     curves = list(_curves(run))
@@ -116,7 +119,7 @@ def draw_convergence(axes: Any, run: Run, inches: float) -> None:
     label_ends(axes, labels, inches)
 
 
-def draw_convergence_of(axes: Any, runs: Sequence[Run], inches: float) -> None:
+def draw_convergence_of(axes: Axes, runs: Sequence[Run], inches: float) -> None:
     """Draw one curve per run, showing the largest error over its agents in each round."""
     every = [distance(run) for run in runs]
     _scale(axes, every)
@@ -127,7 +130,7 @@ def draw_convergence_of(axes: Any, runs: Sequence[Run], inches: float) -> None:
     _grid(axes)
 
 
-def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
+def draw_messages(axes: Axes, runs: Sequence[Run], inches: float) -> None:
     """Plot the largest error against the cumulative number of messages received by all agents.
 
     The count is exact in synchronous mode, where each link carries one message per round. In asynchronous
@@ -152,14 +155,14 @@ def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
         label_ends(axes, [Label(float(x[-1]), float(y[-1]), text, BLUE)], inches)
 
 
-def _scale(axes: Any, every: Sequence[Errors]) -> None:
+def _scale(axes: Axes, every: Sequence[Errors]) -> None:
     """Use a logarithmic y axis if some error curve spans a wide range and has non-integer values."""
     known = [errors.values[errors.values > 0] for errors in every]
     if any(y.size and y.max() > _WIDE * y.min() and (y % 1.0).any() for y in known):
         axes.set_yscale("log")
 
 
-def _shown(axes: Any, errors: Errors) -> tuple[Any, Any]:
+def _shown(axes: Axes, errors: Errors) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
     """Return the rounds and values that can be plotted: positive ones on a log axis, else finite ones."""
     known = errors.values > 0 if axes.get_yscale() == "log" else np.isfinite(errors.values)
     return errors.rounds[known], errors.values[known]
@@ -219,7 +222,7 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
             yield DistanceCurve(_distance(run, quantity), quantity.distance, next(colours, ORANGE))
 
 
-def _certified(axes: Any, run: Run) -> list[Label]:
+def _certified(axes: Axes, run: Run) -> list[Label]:
     """Draw the error predicted by the theoretical convergence rate, and return the line's label.
 
     The line starts at the first positive error. The rate is the result's second eigenvalue if it has one, and
@@ -240,7 +243,7 @@ def _certified(axes: Any, run: Run) -> list[Label]:
     return [Label(x1, y1, key.replace("_", " ") + f"\n× {bound:.6g} per round", GREY)]
 
 
-def _promise(axes: Any, run: Run, x: float) -> None:
+def _promise(axes: Axes, run: Run, x: float) -> None:
     tolerance = run.result.numbers.get("tolerance")
     if not tolerance:
         # Some runs have no error tolerance to draw. Their result must either be exact or only lie within a
@@ -255,7 +258,7 @@ def _promise(axes: Any, run: Run, x: float) -> None:
     )
 
 
-def _promises(axes: Any, runs: Sequence[Run]) -> None:
+def _promises(axes: Axes, runs: Sequence[Run]) -> None:
     """Draw a line at the runs' error tolerance. Draw nothing if their tolerances differ."""
     if len({run.result.numbers.get("tolerance") for run in runs}) == 1:
         _promise(axes, runs[0], 0)
@@ -268,7 +271,7 @@ def _what(run: Run) -> str:
     return run.quantities[0].distance or f"largest {run.quantities[0].name} error"
 
 
-def _grid(axes: Any) -> None:
+def _grid(axes: Axes) -> None:
     if axes.get_yscale() != "log":
         axes.set_ylim(bottom=0.0)
     axes.grid(axis="y", color="#e6e6e6", linewidth=0.6)

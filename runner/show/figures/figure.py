@@ -31,6 +31,9 @@ if TYPE_CHECKING:
     import os
     from collections.abc import Callable, Sequence
 
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
     from vicinal.runner.show.figures.run import Run
     from vicinal.runner.show.figures.series import Series
 
@@ -66,7 +69,7 @@ class Panel:
     title: str
     inches: float
     rounds: bool
-    draw: Callable[[Any, float], None]
+    draw: Callable[[Axes, float], None]
     curves: bool = True
 
 
@@ -169,7 +172,7 @@ def drawn(
     agents: Sequence[str] = (),
     nodes: str = graph.USUAL,
     look: FigureStyle = USUAL,
-) -> Any:
+) -> Figure:
     """Return the matplotlib figure without saving it. See ``draw`` for the arguments."""
     panels = _all_panels(runs, what, agents, nodes, look.width)
     if len(panels) > MOST_PANELS:
@@ -180,7 +183,7 @@ def drawn(
     heights = [panel.inches * (look.height if panel.curves else 1.0) for panel in panels]
     with matplotlib_or_say().rc_context(look.style):
         figure = blank((look.width, (_HEAD if look.headline else 0.1) + sum(heights) + 0.35 * len(panels)))
-        every = figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0]
+        every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
         _fill(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
         if len(runs) > 1:
             _legend(
@@ -192,7 +195,7 @@ def drawn(
 
 
 def draw_on(
-    axes: Any, runs: Sequence[Run], what: str, *, agents: Sequence[str] = (), nodes: str = graph.USUAL
+    axes: Axes, runs: Sequence[Run], what: str, *, agents: Sequence[str] = (), nodes: str = graph.USUAL
 ) -> None:
     """Draw one panel on the caller's axes, keeping their style and size.
 
@@ -217,7 +220,7 @@ def _all_panels(
 
 
 def _fill(
-    every: Sequence[Any],
+    every: Sequence[Axes],
     panels: Sequence[Panel],
     heights: Sequence[float],
     runs: Sequence[Run],
@@ -389,7 +392,7 @@ def _headline(run: Run) -> str:
     return said
 
 
-def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
+def _rounds(every: Sequence[Axes], runs: Sequence[Run]) -> None:
     """Give all panels the same x axis of rounds. For a single run, also shade the setup phase."""
     if not every:
         return
@@ -411,7 +414,7 @@ def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
         _phases(every[0], runs[0], end)
 
 
-def _phases(axes: Any, run: Run, end: int) -> None:
+def _phases(axes: Axes, run: Run, end: int) -> None:
     """Annotate the end of the setup phase and the round in which the agents stopped."""
     play, free = run.play, run.result.synchrony == "free"
     stop = f"all stop in round {run.result.stopped_in_round}" + (" of the stopping rule" if free else "")

@@ -15,7 +15,12 @@ from vicinal.runner.show.placing import EXACT
 from vicinal.runner.show.placing import place as spots_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
+
+    import networkx as nx
+    from matplotlib.axes import Axes
+    from matplotlib.colors import Normalize
+    from numpy.typing import NDArray
 
     from vicinal.runner.show.figures.run import Run
 
@@ -96,7 +101,7 @@ def place(runs: Sequence[Run], what: str) -> GraphLayout:
     return GraphLayout(runs, named[0][0], [values for _, values in named], spots)
 
 
-def draw_graphs(axes: Any, placed: GraphLayout, inches: float) -> None:
+def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
     """Draw the graphs with a shared colour scale.
 
     Args:
@@ -114,7 +119,7 @@ def draw_graphs(axes: Any, placed: GraphLayout, inches: float) -> None:
             axes.text(
                 k * (1 + _GAP), top + placed.head, run.label, ha="center", va="bottom", parse_math=False
             )
-    if norm.vmax > norm.vmin:
+    if norm.vmin is not None and norm.vmax is not None and norm.vmax > norm.vmin:
         mappable = importlib.import_module("matplotlib.cm").ScalarMappable(norm, shades)
         bar = axes.figure.colorbar(mappable, ax=axes, shrink=0.8, pad=0.02, aspect=28)
         bar.set_label(placed.what)
@@ -130,7 +135,9 @@ def draw_graphs(axes: Any, placed: GraphLayout, inches: float) -> None:
     axes.set_ylim(bottom, bottom + height)
 
 
-def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float) -> None:
+def _draw(
+    axes: Axes, run: Run, spots: NDArray[np.float64], shade: Mapping[str, Sequence[float]], inches: float
+) -> None:
     collections = importlib.import_module("matplotlib.collections")
     graph, directed = run.loaded.graph, run.loaded.directed
     at, size = dict(zip(graph, spots, strict=True)), _size(spots, inches)
@@ -145,8 +152,10 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
     suppliers = set(run.result.presentation.get("suppliers", ()))
     for marker, scale, supplying in (("o", 1.0, False), ("s", 0.9, True)):
         if agents := [i for i in graph if (i in suppliers) == supplying]:
+            x, y = np.array([at[i] for i in agents]).T
             axes.scatter(
-                *np.array([at[i] for i in agents]).T,
+                x,
+                y,
                 s=(scale * size) ** 2,
                 c=[shade.get(i, "white") for i in agents],
                 marker=marker,
@@ -156,7 +165,7 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
             )
 
 
-def _norm(values: Sequence[dict[str, float]]) -> Any:
+def _norm(values: Sequence[dict[str, float]]) -> Normalize:
     """Return the matplotlib norm that maps values to colours. It is normally linear. If there are
     outliers, it is logarithmic for values above the median.
     """
@@ -164,18 +173,20 @@ def _norm(values: Sequence[dict[str, float]]) -> Any:
     every = np.array([x for each in values for x in each.values()] or [0.0])
     low, high = float(every.min()), float(every.max())
     usual = float(np.median(np.abs(every)))
-    if usual > 0 and float(np.abs(every).max()) > _FAR * usual:
-        return colors.SymLogNorm(usual, vmin=low, vmax=high)
-    return colors.Normalize(low, high)
+    has_outliers = usual > 0 and float(np.abs(every).max()) > _FAR * usual
+    norm: Normalize = (
+        colors.SymLogNorm(usual, vmin=low, vmax=high) if has_outliers else colors.Normalize(low, high)
+    )
+    return norm
 
 
-def _fitted(spots: Any) -> Any:
+def _fitted(spots: NDArray[np.float64]) -> NDArray[np.float64]:
     """Scale the positions into a unit square centred on the origin."""
     low, high = spots.min(0), spots.max(0)
-    return (spots - (low + high) / 2) / (float((high - low).max()) or 1.0)
+    return np.asarray((spots - (low + high) / 2) / (float((high - low).max()) or 1.0))
 
 
-def _size(spots: Any, inches: float) -> float:
+def _size(spots: NDArray[np.float64], inches: float) -> float:
     """Return a node diameter, in points, at which most nodes do not overlap."""
     if len(spots) > 2000:
         return _SMALLEST
@@ -186,19 +197,27 @@ def _size(spots: Any, inches: float) -> float:
     return float(np.clip(0.8 * near, _SMALLEST, min(_LARGEST, room)))
 
 
-def _write(axes: Any, at: Any, values: dict[str, float], shade: Callable[[float], Any], size: float) -> None:
+def _write(
+    axes: Axes,
+    at: Mapping[str, NDArray[np.float64]],
+    values: dict[str, float],
+    shade: Callable[[float], Sequence[float]],
+    size: float,
+) -> None:
     """Label the nodes with values and ids. If there is no room, label only the minimum and maximum."""
     if len(at) <= NAMED and size >= _ROOM:
-        points = {"textcoords": "offset points", "ha": "center"}
+        points: dict[str, Any] = {"textcoords": "offset points", "ha": "center"}
         for i, spot in at.items():
             if i in values:
                 dark = np.dot(shade(values[i])[:3], (0.299, 0.587, 0.114)) < 0.5
                 ink, font = "white" if dark else "black", min(8.5, 0.36 * size)
                 axes.annotate(
-                    _short(values[i]), spot, (0, 0), va="center", color=ink, fontsize=font, **points
+                    _short(values[i]), tuple(spot), (0, 0), va="center", color=ink, fontsize=font, **points
                 )
             below = (0, -size / 2 - 1)
-            axes.annotate(i, spot, below, va="top", color=GREY, fontsize=7.5, path_effects=[halo()], **points)
+            axes.annotate(
+                i, tuple(spot), below, va="top", color=GREY, fontsize=7.5, path_effects=[halo()], **points
+            )
         return
     if not values or max(values.values()) == min(values.values()):
         return
@@ -209,7 +228,7 @@ def _write(axes: Any, at: Any, values: dict[str, float], shade: Callable[[float]
         away = 24 * away / (float(np.linalg.norm(away)) or 1.0)
         axes.annotate(
             f"{word}: {i}, {values[i]:.4g}".replace(" -", " −"),
-            at[i],
+            tuple(at[i]),
             tuple(away),
             textcoords="offset points",
             ha="left" if away[0] > 12 else "right" if away[0] < -12 else "center",
@@ -226,14 +245,14 @@ def _short(value: float) -> str:
     return "0" if value == 0 else text.replace("-", "−")
 
 
-def _arrows(axes: Any, graph: Any, at: Any, size: float) -> None:
+def _arrows(axes: Axes, graph: nx.DiGraph, at: Mapping[str, NDArray[np.float64]], size: float) -> None:
     """Draw arrowheads on one-way edges. An arrow i -> j means that i receives messages from j."""
     for a, b in graph.edges:
         if not graph.has_edge(b, a):
             axes.annotate(
                 "",
-                at[b],
-                at[a],
+                tuple(at[b]),
+                tuple(at[a]),
                 arrowprops={
                     "arrowstyle": "-|>",
                     "color": _EDGE,

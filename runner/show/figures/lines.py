@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -21,7 +21,8 @@ from vicinal.runner.show.figures.canvas import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from numpy.typing import NDArray
+    from matplotlib.axes import Axes
+    from numpy.typing import ArrayLike, NDArray
 
     from vicinal.runner.show.figures.series import Series
 
@@ -41,7 +42,7 @@ _ALIKE = 1e-3  # Lines share a label if their ends differ by less than this frac
 _OVERSHOOT = 10
 
 
-def draw_series(axes: Any, series: Series, inches: float) -> None:
+def draw_series(axes: Axes, series: Series, inches: float) -> None:
     """Plot one quantity of one run against rounds, with labels at the ends of the lines."""
     _scale(axes, [series])
     rounds, values = series.rounds, series.values
@@ -64,7 +65,7 @@ def draw_series(axes: Any, series: Series, inches: float) -> None:
     label_ends(axes, labels, inches)
 
 
-def draw_runs(axes: Any, every: Sequence[Series], inches: float) -> None:
+def draw_runs(axes: Axes, every: Sequence[Series], inches: float) -> None:
     """Plot one quantity for several runs, showing each run's median and range over its agents. For error
     measures and per-link quantities, show only each run's maximum.
     """
@@ -80,7 +81,7 @@ def draw_runs(axes: Any, every: Sequence[Series], inches: float) -> None:
     name_axis(axes, every[0].axis, inches)
 
 
-def draw_run(axes: Any, k: int, x: Any, y: Any) -> None:
+def draw_run(axes: Axes, k: int, x: ArrayLike, y: NDArray[np.float64]) -> None:
     """Draw the line of the k-th run with its own colour, dash pattern and marker."""
     axes.plot(
         x,
@@ -95,7 +96,7 @@ def draw_run(axes: Any, k: int, x: Any, y: Any) -> None:
     )
 
 
-def _each(axes: Any, series: Series, values: NDArray[np.float64]) -> list[Label]:
+def _each(axes: Axes, series: Series, values: NDArray[np.float64]) -> list[Label]:
     rounds, count = series.rounds, len(series.names)
     ends = [_end(rounds, values[:, k]) for k in range(count)]
     order = sorted(range(count), key=lambda k: (np.nan_to_num(ends[k][1]), k))
@@ -125,13 +126,13 @@ def _each(axes: Any, series: Series, values: NDArray[np.float64]) -> list[Label]
     return labels
 
 
-def _end(rounds: Any, line: Any) -> tuple[float, float]:
+def _end(rounds: NDArray[np.int64], line: NDArray[np.float64]) -> tuple[float, float]:
     known = np.flatnonzero(~np.isnan(line))
     at = known[-1] if known.size else 0
     return float(rounds[at]), float(line[at])
 
 
-def _spread(axes: Any, rounds: Any, values: Any) -> list[Label]:
+def _spread(axes: Axes, rounds: NDArray[np.int64], values: NDArray[np.float64]) -> list[Label]:
     """Draw the median, the 10th to 90th percentile band and the full range. Return their labels."""
     top, upper, middle, lower, bottom = _quantiles(values, [share for share, _ in SPREAD])
     axes.fill_between(rounds, bottom, top, color=_PALE, alpha=0.45, linewidth=0)
@@ -143,13 +144,13 @@ def _spread(axes: Any, rounds: Any, values: Any) -> list[Label]:
     return [Label(*_end(rounds, line), text, _DARK) for line, (_, text) in zip(ends, SPREAD, strict=True)]
 
 
-def _quantiles(values: Any, shares: Sequence[float]) -> Any:
+def _quantiles(values: NDArray[np.float64], shares: Sequence[float]) -> NDArray[np.float64]:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", RuntimeWarning)  # a round without data is all NaN
         return np.nanquantile(values, shares, axis=1)
 
 
-def _scale(axes: Any, every: Sequence[Series]) -> None:
+def _scale(axes: Axes, every: Sequence[Series]) -> None:
     if every[0].log:
         axes.set_yscale("log")
         return
@@ -167,7 +168,7 @@ def shows_targets(series: Series) -> bool:
     return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MANY
 
 
-def _targets(axes: Any, series: Series) -> None:
+def _targets(axes: Axes, series: Series) -> None:
     """Draw markers at the values that the lines should converge to. They are placed at the last round."""
     if shows_targets(series):
         wanted = np.unique(series.targets[np.isfinite(series.targets)])

@@ -18,6 +18,8 @@ from vicinal.runner.show.figures.run import open_runs
 if TYPE_CHECKING:
     import os
 
+    from matplotlib.figure import Figure
+
     from vicinal.runner.show.figures.run import Run
 
 Source = Result | str | Path  # a run, given by its result or its directory
@@ -79,11 +81,12 @@ def plot(
                 save(drawn, out, look.dpi)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None
-    drawn._repr_png_ = partial(_png, drawn)  # notebooks need this to show a figure made without pyplot
+    # Notebooks need this to show a figure made without pyplot.
+    drawn._repr_png_ = partial(_png, drawn)  # type: ignore[attr-defined]
     return drawn
 
 
-def _png(drawn: Any) -> bytes:
+def _png(drawn: Figure) -> bytes:
     written = io.BytesIO()
     drawn.savefig(written, format="png")
     return written.getvalue()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -144,7 +144,7 @@ def _open(directory: Path) -> Run:
     return Run("", _unfinished(meta, kept, loaded), kept, loaded, ended=False)
 
 
-def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScenario) -> Result:
+def _unfinished(meta: Mapping[str, object], kept: record.Record, loaded: LoadedScenario) -> Result:
     """Build a placeholder result for a run that has not finished."""
     rounds = int(kept.round.max()) + 1
     whole = Component(loaded.agents, (), int(kept.epoch.max()), None, rounds, None)

@@ -74,7 +74,9 @@ class LedgerView:
         self._totals: dict[Path, tuple[object, _RunningTotals]] = {}
         self._lock = threading.Lock()
 
-    def read(self, name: str | None, intervals: int, until: int | None, known: str) -> dict[str, Any] | None:
+    def read(
+        self, name: str | None, intervals: int, until: int | None, known: str
+    ) -> dict[str, object] | None:
         """Return the ledger data for the web page, or None if it has not changed since the version
         ``known``. This method is thread-safe.
 
@@ -135,7 +137,7 @@ class LedgerView:
         }
 
 
-def _describe_decision(decision: Decision) -> dict[str, Any]:
+def _describe_decision(decision: Decision) -> dict[str, object]:
     return {
         **{name: getattr(decision, name) for name in _FIELDS},
         "tag": decision.tag,

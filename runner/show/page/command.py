@@ -17,6 +17,7 @@ from vicinal.runner.show.page._port import PORT
 
 if TYPE_CHECKING:
     import argparse
+    import socket
     from collections.abc import Callable, Coroutine
     from typing import Any
 
@@ -157,7 +158,7 @@ def _has_ledgers(path: Path, arguments: argparse.Namespace) -> bool:
     return True
 
 
-async def _ledgers(folder: Path, sock: Any) -> None:
+async def _ledgers(folder: Path, sock: socket.socket) -> None:
     from vicinal.runner.show.page._ledger import LedgerView
     from vicinal.runner.show.page.server import serve
 
@@ -189,7 +190,7 @@ def _save(run_dir: Path, file: Path) -> int:
     return 0
 
 
-async def _list(folder: Path, sock: Any) -> None:
+async def _list(folder: Path, sock: socket.socket) -> None:
     from vicinal.runner.show.page.gallery import Gallery
     from vicinal.runner.show.page.server import serve
 
@@ -201,7 +202,9 @@ def _say(text: str) -> None:
     sys.stdout.flush()
 
 
-async def _page(target: str, options: list[str] | None, sock: Any, arguments: argparse.Namespace) -> None:
+async def _page(
+    target: str, options: list[str] | None, sock: socket.socket, arguments: argparse.Namespace
+) -> None:
     from vicinal.runner.show.page import scene
     from vicinal.runner.show.page.follow import Follower
     from vicinal.runner.show.page.server import serve

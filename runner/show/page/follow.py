@@ -185,7 +185,7 @@ class Follower:
             self.events = events
             self.version += 1
 
-    def _end(self, outcome: dict[str, Any] | None) -> None:
+    def _end(self, outcome: dict[str, object] | None) -> None:
         self._took(outcome)
         complete = record._read_sample(self.scene.run_dir)
         if len(complete):
@@ -236,7 +236,7 @@ class Follower:
         for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
-    def _happened(self) -> list[dict[str, Any]]:
+    def _happened(self) -> list[dict[str, object]]:
         """Return the run's logged faults and restarts, with each agent id replaced by its index in the list
         of displayed agents.
         """
@@ -314,7 +314,7 @@ class Follower:
         except Malformed as error:
             self.rejected[error.kind] += 1
 
-    def sketch(self) -> dict[str, Any]:
+    def sketch(self) -> dict[str, object]:
         """Return the run's status, events and pass/fail summary as JSON data, without the per-round
         measurements. Browsers receive this when they connect and on every change.
         """
@@ -371,5 +371,5 @@ _SHOWN = (
 )
 
 
-def _outcome(outcome: dict[str, Any] | None) -> dict[str, Any] | None:
+def _outcome(outcome: dict[str, object] | None) -> dict[str, object] | None:
     return {key: outcome[key] for key in _SHOWN if key in outcome} if outcome is not None else None

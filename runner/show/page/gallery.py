@@ -47,11 +47,11 @@ class Gallery:
         self._open: dict[str, tuple[Pusher, list[asyncio.Task[None]]]] = {}
         self._lock = asyncio.Lock()
 
-    def rows(self) -> list[dict[str, Any]]:
+    def rows(self) -> list[dict[str, object]]:
         """Return one summary row per run, newest first."""
         return [self._row(run) for run in runs_in(self.folder)]
 
-    def _row(self, run: Path) -> dict[str, Any]:
+    def _row(self, run: Path) -> dict[str, object]:
         at = run.stat().st_mtime
         known = self._rows.get(run)
         if known is not None and known[0] == at:
@@ -116,7 +116,7 @@ async def _end(tasks: Sequence[asyncio.Task[None]]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-def distance(follower: Follower) -> dict[str, Any]:
+def distance(follower: Follower) -> dict[str, object]:
     """Return a run's convergence curve: the largest error over its agents, by round. If the optimum is
     unknown, use the largest of the residuals that the agents recorded instead.
     """
@@ -133,7 +133,7 @@ def distance(follower: Follower) -> dict[str, Any]:
     }
 
 
-def _described(run: Path) -> dict[str, Any]:
+def _described(run: Path) -> dict[str, object]:
     """Summarise a run from its JSON files, without reading its per-round measurements."""
     try:
         meta = directory.read_meta(run)
@@ -152,6 +152,6 @@ def _described(run: Path) -> dict[str, Any]:
     return {**facts, "state": "kept" if kept else "broken", "text": "" if kept else str(outcome["verdict"])}
 
 
-def _judged(run: Path, outcome: dict[str, Any]) -> dict[str, Any]:
+def _judged(run: Path, outcome: dict[str, object]) -> dict[str, object]:
     found = scene.outcome_of(scene.read(run), outcome)
     return found.as_dict() if found is not None else outcome

@@ -102,11 +102,11 @@ class Pusher:
         return _event("news", {"generation": frames.generation, **news})
 
 
-def _event(name: str, content: dict[str, Any]) -> str:
+def _event(name: str, content: dict[str, object]) -> str:
     return f"event: {name}\ndata: {json.dumps(content, allow_nan=False)}\n\n"
 
 
-def bounds(frames: Frames) -> dict[str, Any]:
+def bounds(frames: Frames) -> dict[str, object]:
     return {
         "generation": frames.generation,
         "names": frames.names,
@@ -118,7 +118,7 @@ def bounds(frames: Frames) -> dict[str, Any]:
     }
 
 
-def told(follower: Follower) -> dict[str, Any]:
+def told(follower: Follower) -> dict[str, object]:
     """Return the data that a browser loads first: the run's description, graph and status. The per-round
     measurements are fetched separately.
     """

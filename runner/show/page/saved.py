@@ -6,7 +6,7 @@ import base64
 import json
 import re
 from importlib import resources
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
 from vicinal.runner.record.files import complete
@@ -84,7 +84,7 @@ def page_of(follower: Follower) -> str:
     return page.replace("</head>", f"{head}\n</head>").replace("</body>", f"{body}\n</body>")
 
 
-def _json(data: Any) -> str:
+def _json(data: object) -> str:
     """Encode JSON for a script element, escaping ``<`` so that the data cannot open or close a tag."""
     return json.dumps(data, allow_nan=False).replace("<", "\\u003c")
 

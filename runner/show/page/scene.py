@@ -90,7 +90,7 @@ def read(run_dir: Path) -> Scene:
     return of(loaded, run_dir, meta)
 
 
-def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
+def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, object]) -> Scene:
     """Build the static data for the web page, such as agents and graph layout, from a loaded scenario."""
     everybody = loaded.agents
     agents = (
@@ -160,7 +160,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     )
 
 
-def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, Any]:
+def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, object]:
     """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
     named locations, also lay those out on a map.
     """
@@ -182,7 +182,7 @@ def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, Any]:
     }
 
 
-def began(meta: Mapping[str, Any]) -> float | None:
+def began(meta: Mapping[str, object]) -> float | None:
     """Return the run's start time in whole Unix seconds, or None if the metadata lacks it."""
     try:
         return datetime.strptime(str(meta.get("started")), "%Y-%m-%dT%H:%M:%S%z").timestamp()

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from starlette.requests import Request
     from starlette.responses import Response
+    from starlette.types import Message, Receive, Scope, Send
 
     from vicinal.runner.show.page.follow import Follower
 
@@ -102,7 +103,7 @@ def application(home: Pusher | Gallery | LedgerSource) -> ASGI:
 
     static = resources.files("vicinal.runner.show.page") / "static"
 
-    def plain(content: Any) -> Response:
+    def plain(content: object) -> Response:
         return Response(json.dumps(content, allow_nan=False), media_type="application/json")
 
     def of_run(answer: Callable[[Pusher], Response]) -> Callable[[Request], Awaitable[Response]]:
@@ -189,7 +190,7 @@ def application(home: Pusher | Gallery | LedgerSource) -> ASGI:
 def guarded(inner: ASGI) -> ASGI:
     """Wrap an application to reject non-local ``Host`` headers and add security headers to responses."""
 
-    async def guard(scope: MutableMapping[str, Any], receive: Any, send: Any) -> None:
+    async def guard(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             await inner(scope, receive, send)
             return
@@ -205,7 +206,7 @@ def guarded(inner: ASGI) -> ASGI:
             await send({"type": "http.response.body", "body": b"this page is for this machine only\n"})
             return
 
-        async def with_headers(message: MutableMapping[str, Any]) -> None:
+        async def with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 extra = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
                 message = {**message, "headers": [*message["headers"], *extra]}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -26,7 +26,7 @@ MOST_NUMBERS = 200_000
 _MOST_ROWS = 500  # The maximum number of agents that the page lists in the outcome table.
 
 
-def verdict(result: Result, legend: Legend) -> dict[str, Any]:
+def verdict(result: Result, legend: Legend) -> dict[str, object]:
     """Return the data for the section of the web page that summarises the run's result.
 
     Returns:
@@ -151,7 +151,7 @@ def _payments(taxes: Mapping[str, float], labels: Mapping[str, str]) -> Iterator
         yield "money: " + "; ".join(said)
 
 
-def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, Any]]:
+def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, object]]:
     """Return the display settings, such as title and unit, of each per-agent quantity, keyed by
     measurement name.
     """
@@ -170,7 +170,7 @@ def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, Any]]:
     }
 
 
-def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
+def links(result: Result, record: Record, game: Game) -> list[dict[str, object]]:
     """Return the recorded link loads and prices per round.
 
     Returns:
