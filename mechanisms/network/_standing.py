@@ -4,7 +4,7 @@ repeatedly. The agents' routes and groups are public, and their utilities are pr
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface._standing import StandingAdapter
 from vicinal.interface.errors import invalid
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from vicinal.interface.game import PrivateInput
+    from vicinal.mechanisms.network.schema import NetworkInput, NetworkRules
     from vicinal.node._standing.pool import Bid, Occasion, Vector
 
 
@@ -55,7 +56,7 @@ class LinksAdapter(StandingAdapter):
         section = self.vary({"environment.valuations.agents": {member: dict(values)}}).environment
         own = {**self._public[member], "valuation": draw_valuations(section, [member], 0)[member]}
         try:
-            contract_of(member, self.rules, own)
+            contract_of(member, cast("NetworkRules", self.rules), cast("NetworkInput", own))
         except ValueError as error:
             got, _, expected = str(error).partition("; expected ")
             raise invalid("input", got, expected or "another utility") from None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import networkx as nx
 import numpy as np
@@ -32,11 +32,12 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
     from vicinal.interface._standing import StandingAdapter
+    from vicinal.mechanisms.network.schema import ResolvedLink, ValuationParameters
     from vicinal.node._standing.pool import Occasion, RollCall, Vector
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.node.protocol.numbers import Vector as Array
 
-_IDLE = {"family": "log", "w": 0.0, "s": 1.0}
+_IDLE: ValuationParameters = {"family": "log", "w": 0.0, "s": 1.0}
 _ROUNDING = 4 * sys.float_info.epsilon
 
 
@@ -49,9 +50,9 @@ class LinksBid(Bid):
     """
 
     def __init__(
-        self, adapter: StandingAdapter, utility: Mapping[str, Any], route: Vector, occasion: Occasion
+        self, adapter: StandingAdapter, utility: ValuationParameters, route: Vector, occasion: Occasion
     ) -> None:
-        self._adapter, self._utility, self._occasion = adapter, dict(utility), occasion
+        self._adapter, self._utility, self._occasion = adapter, utility.copy(), occasion
         self._route = np.array(route)
         self.fingerprint = take_fingerprint(adapter.rules, utility, route, occasion.fallback, adapter.step)
 
@@ -123,7 +124,7 @@ def _build_network(routes: Mapping[str, Vector], graph: nx.Graph, pool: list[flo
     """Build the network of the links that the participants use. If a link's users are not connected to one
     another directly, assign other agents to forward their messages.
     """
-    links: dict[str, dict[str, Any]] = {}
+    links: dict[str, ResolvedLink] = {}
     for k, capacity in enumerate(pool):
         if users := {i: route[k] for i, route in routes.items() if route[k]}:
             relays = set()

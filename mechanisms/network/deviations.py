@@ -15,6 +15,7 @@ from vicinal.mechanisms.network.contracts.contract import gather
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.prices import best_response
+from vicinal.mechanisms.network.schema import network_results
 from vicinal.mechanisms.network.strategies import ReportedValuation, prices_in
 
 if TYPE_CHECKING:
@@ -54,13 +55,18 @@ class NetworkDeviations(DeviationModel):
         messages.
         """
         contracts = contracts_of(game)
-        tables = gather({i: {n: tuple(q) for n, q in r["quotes"].items()} for i, r in results.items()})
+        tables = gather(
+            {i: {n: tuple(q) for n, q in r["quotes"].items()} for i, r in network_results(results).items()}
+        )
         every = best_response.limits(contracts, tables)
 
         def held(agent: str) -> Payoff:
             contract = contracts[agent]
             own = {name: tables[name] for name in contract.channels}
-            rest, price = best_response.rest_of(contract, every), float(results[agent]["price"])
+            rest, price = (
+                best_response.rest_of(contract, every),
+                float(network_results(results)[agent]["price"]),
+            )
 
             def payoff(strategy: Strategy, round_: int) -> float:
                 seen = StrategyContext(agent, round_, np.array([price]), contract.valuation)

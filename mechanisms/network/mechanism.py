@@ -13,6 +13,7 @@ from vicinal.mechanisms.network.deviations import NetworkDeviations
 from vicinal.mechanisms.network.environment import rules as scenario
 from vicinal.mechanisms.network.environment.environment import SharedLinks
 from vicinal.mechanisms.network.environment.sections import NetworkMechanism
+from vicinal.mechanisms.network.schema import network_rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -64,7 +65,7 @@ class Unicast(Mechanism):
             "by participating"
         )
         remark = None
-        if game.rules["dynamics"]["rule"] == "strategic":
+        if network_rules(game)["dynamics"]["rule"] == "strategic":
             remark = (
                 'prices = "strategic": agents play best responses. They do not converge here, and this '
                 "setting only demonstrates that. Prices stay near their initial values or diverge, "

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import networkx as nx
 
@@ -17,12 +17,20 @@ from vicinal.mechanisms.network.environment.rules import BALANCES, STEPWISE
 from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network.schema import (
+    NetworkRules,
+    ResolvedLink,
+    ValuationParameters,
+    network_input,
+    network_rules,
+)
 from vicinal.runner.judge.simulated_run import Records, settles
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterator, Mapping, Sequence
 
+    from vicinal.mechanisms.network.agent.protocol import NetworkAgentResult
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 # A run with 11 to 31 agents gets one of these iteration limits at random. Larger networks get two iterations,
@@ -40,7 +48,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
     """
     agents = sorted(graph)
     both = all(graph.has_edge(j, i) for i, j in graph.edges)
-    links: dict[str, dict[str, Any]] = {}
+    links: dict[str, ResolvedLink] = {}
     uncovered = set(agents)
     # The setting balance = "everywhere" needs at least five agents on every link.
     everywhere = mechanism == "linear" and len(agents) >= 5 and rng.random() < 0.25
@@ -102,7 +110,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
     if shares and (pairs := _pairs(graph, links)) and rng.random() < 0.5:
         groups = {"shared": rng.choice(pairs)}
     network = building.LinkNetwork(links, groups, tuple(agents))
-    return rules, building.told(network, NetworkEnvironment(kind="network"), spec, values)
+    return rules, cast("Told", building.told(network, NetworkEnvironment(kind="network"), spec, values))
 
 
 def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
@@ -116,7 +124,7 @@ def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
     return []
 
 
-def _pairs(graph: nx.DiGraph, links: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, str]]:
+def _pairs(graph: nx.DiGraph, links: Mapping[str, ResolvedLink]) -> list[tuple[str, str]]:
     """Return the pairs of neighbouring agents that may share a public good. A pair qualifies if every link
     that either agent uses also has a user outside the pair.
     """
@@ -138,19 +146,21 @@ def _ball(graph: nx.DiGraph, start: str, size: int, rng: random.Random) -> list[
     return members
 
 
-def _valuation(family: str, rng: random.Random) -> dict[str, Any]:
-    own: dict[str, Any] = {"family": family, "w": round(rng.uniform(2.0, 6.0), 3), "s": 1.0}
+def _valuation(family: str, rng: random.Random) -> ValuationParameters:
+    own: ValuationParameters = {"family": family, "w": round(rng.uniform(2.0, 6.0), 3), "s": 1.0}
     return {**own, "alpha": 2.0} if family == "alpha-fair" else own
 
 
 def promises(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, NetworkAgentResult], records: Records
 ) -> Iterator[str]:
     """Yield a message for each guarantee that a simulated run violates. Agents must agree on shared values,
     respect capacities in every round, balance their taxes, and be as accurate as they claim.
     """
-    rules = next(iter(parts.values())).contract
-    contracts = {i: contract_of(i, rules, among(i, rules, part.private, parts)) for i, part in parts.items()}
+    rules = network_rules(next(iter(parts.values())))
+    contracts = {
+        i: contract_of(i, rules, among(i, rules, network_input(part), parts)) for i, part in parts.items()
+    }
     first = next(iter(results.values()))
     for fact in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):
         if any(getattr(result, fact) != getattr(first, fact) for result in results.values()):
@@ -181,7 +191,7 @@ def promises(
         yield f"stopped without a proof after {first.steps} steps"
 
 
-def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Iterator[str]:
+def _balances(rules: NetworkRules, results: Mapping[AgentId, NetworkAgentResult]) -> Iterator[str]:
     """Yield an error message if the run's settings require taxes to sum to zero and they do not.
 
     This must hold even before convergence, because all members of a link quote the same price.

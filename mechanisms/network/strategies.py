@@ -37,7 +37,7 @@ def behaving(strategy: Strategy) -> Callable[[Taker], Taker]:
     return lambda honest: DeviatingTaker(honest, strategy)
 
 
-def quoting(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+def quoting(part: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy) -> Protocol:
     """Return the protocol of an agent that deviates according to ``strategy``."""
     from vicinal.mechanisms.network.agent.protocol import network
 
@@ -126,11 +126,11 @@ class DeviatingTaker(Taker):
         """Preprocess the demands and prices received for each link, as an honest agent does."""
         return self.inner.read(tables)
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
+    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the data about each link that an honest agent would flood for a Newton price update."""
         return self.inner.summaries(tables)
 
-    def accepts(self, name: str, packed: Any) -> bool:
+    def accepts(self, name: str, packed: object) -> bool:
         """Validate received link data for a Newton price update, as an honest agent does."""
         return self.inner.accepts(name, packed)
 
@@ -152,7 +152,7 @@ class DeviatingTaker(Taker):
         """
         return self.inner.claim(tables, least)
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """Return the round counter and the state of the wrapped honest agent, for a snapshot."""
         return (self.round, self.inner.state())
 

@@ -10,12 +10,18 @@ from vicinal.mechanisms.proportional.equilibrium import Players
 from vicinal.mechanisms.proportional.market import regret
 from vicinal.mechanisms.proportional.network import Buyer, Seller
 from vicinal.mechanisms.proportional.planner import sides_of, smallest_capacity
+from vicinal.mechanisms.proportional.schema import (
+    RecordedMarketResult,
+    market_inputs,
+    market_results,
+    market_rules,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from vicinal.interface.checks import Check
-    from vicinal.interface.game import Game, Results
+    from vicinal.interface.game import Game
     from vicinal.runner.judge.recorded_run import RecordedRun
 
 
@@ -24,13 +30,13 @@ def checked(evidence: RecordedRun) -> Iterator[Check]:
     the rest are the mechanism's usual checks.
     """
     game, results = evidence.loaded.game(), evidence.results
-    fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
-    roles = [ExpectedField(i, "role", own["role"]) for i, own in game.private.items()]
-    yield compare_fields(results, [*roles, *fields(game, results)])
+    fields = _network_fields if market_rules(game)["mechanism"] == "proportional-network" else _market_fields
+    roles = [ExpectedField(i, "role", own["role"]) for i, own in market_inputs(game).items()]
+    yield compare_fields(results, [*roles, *fields(game, market_results(results))])
     yield from evidence.loaded.family.plugin_hooks.checks(evidence.judged())
 
 
-def _market_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
+def _market_fields(game: Game, results: Mapping[str, RecordedMarketResult]) -> Iterator[ExpectedField]:
     players, unit, source = Players.of(game), smallest_capacity(game), "its bid and total"
     for i, result in results.items():
         bid, total = float(result["bid"]), float(result["total"])
@@ -48,7 +54,7 @@ def _market_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
         yield ExpectedField(i, "regret", regret(side, max(bid, 0.0), total - bid), money, source)
 
 
-def _network_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
+def _network_fields(game: Game, results: Mapping[str, RecordedMarketResult]) -> Iterator[ExpectedField]:
     sides, unit, source = sides_of(game), smallest_capacity(game), "its bids"
     bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in sides}
     totals = _totals(bids, sides)

@@ -5,16 +5,17 @@ The resource agent, which collects the bids, does this. In a market without one,
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._search import PriceSearch, ProgressMonitor
 from vicinal.mechanisms.proportional.bidding import ROUNDING
 from vicinal.mechanisms.proportional.posting import FalsePosition
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from vicinal.mechanisms.proportional.bidding import Answer
+    from vicinal.mechanisms.proportional.schema import MarketRules
 
 # Best-response dynamics have stalled after this many turns per player without progress.
 _PATIENCE = 200
@@ -38,7 +39,7 @@ class Clearing:
     """
 
     def __init__(
-        self, rules: Mapping[str, Any], opening: Answer, players: Sequence[str], noise: float = ROUNDING
+        self, rules: MarketRules, opening: Answer, players: Sequence[str], noise: float = ROUNDING
     ) -> None:
         self.market, self._players, self._rounds = opening.market(rules["power"]), players, 0
         self._tolerance = tolerance = rules["stopping"]["tolerance"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys
 from vicinal.interface._standing_bids import (
@@ -10,12 +10,11 @@ from vicinal.interface._standing_bids import (
 )
 from vicinal.interface.errors import Invalid, invalid, key_path
 from vicinal.mechanisms.proportional.agent import RESOURCE
-from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, fewest_suppliers
+from vicinal.mechanisms.proportional.bidding import CONSUMER, MIN_TOLERANCE, SUPPLIER, fewest_suppliers
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.drawing import check_defaults, checked_curve
 from vicinal.mechanisms.proportional.environment import _given
 from vicinal.mechanisms.proportional.guarantee import bends
-from vicinal.mechanisms.proportional.mechanism import FINEST
 from vicinal.mechanisms.proportional.sections import PlayerSection
 from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms
 from vicinal.node.consensus.spanning_tree import LARGEST
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput
+    from vicinal.mechanisms.proportional.schema import MarketInput, MarketRules
     from vicinal.node._standing.pool import Occasion, RollCall, Vector
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
@@ -70,7 +70,7 @@ class MarketAdapter(StandingAdapter):
         covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
         if covered and (why := bends(build(own["cost"]), own.get("capacity", 1.0))):
             raise invalid("cost", why, "a convex slope that starts at 0, because mechanism.guarantee = true")
-        return own
+        return dict(own)
 
     def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         bid = _MarketBid(self.mechanism, self.rules, private, occasion)
@@ -110,18 +110,18 @@ class _MarketBid(RepeatedBid):
 
     def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
-        needed = fewest_suppliers({"answers": None, **self.rules})
+        needed = fewest_suppliers(cast("MarketRules", {"answers": None, **self.rules}))
         if not consumers or suppliers < needed:
             raise NoDecision(
                 f"the market has {consumers:g} consumers and {suppliers:g} suppliers; it needs 1 and {needed}"
             )
         if largest != -negated and self.rules.get("guarantee"):
             raise NoDecision("the suppliers' capacities differ, which mechanism.guarantee = true excludes")
-        if largest != -negated and FINEST * largest / -negated > self.rules["stopping"]["tolerance"]:
+        if largest != -negated and MIN_TOLERANCE * largest / -negated > self.rules["stopping"]["tolerance"]:
             raise NoDecision("the smallest supplier would be lost in rounding; raise stopping.tolerance")
         if self.private["role"] == CONSUMER:
             try:
-                checked_curve(config.agent, self.private, supply, "valuation")
+                checked_curve(config.agent, cast("MarketInput", self.private), supply, "valuation")
             except Invalid as error:
                 raise AgentError(str(error)) from None
         return (yield from super().play(config, roll))

@@ -22,6 +22,7 @@ from vicinal.mechanisms.proportional.bidding import (
 )
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.market import LARGEST, regret
+from vicinal.mechanisms.proportional.schema import market_input, market_rules
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.errors import TooFew
@@ -76,7 +77,7 @@ class MarketResult:
     stalled: str | None = None
 
 
-def proportional(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
+def proportional(part: AgentConfig, resume: object = None, behave: Behave | None = None) -> Protocol:
     """Return the protocol for the agent's role: a consumer, a supplier, or the resource agent that sums bids.
 
     Args:
@@ -84,17 +85,17 @@ def proportional(part: AgentConfig, resume: Any = None, behave: Behave | None = 
         resume: always None. The protocol takes no snapshots, because its few rounds are cheap to replay.
         behave: replaces the truthful responses of a deviating player.
     """
-    main = _resource(part) if part.private["role"] == RESOURCE else _player(part, behave)
+    main = _resource(part) if market_input(part)["role"] == RESOURCE else _player(part, behave)
     return together(lambda _: main, lambda _: counters(DIAMETER))
 
 
 def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, MarketResult]:
-    rules, own, resource = part.rules, part.private, part.rules["resource"]
+    rules, own, resource = market_rules(part), market_input(part), market_rules(part)["resource"]
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     announced = build(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
     yield Say((own["role"], announced), kind="bids", accepts=is_silence)
 
-    def accepts(body: Any, src: AgentId) -> bool:
+    def accepts(body: object, src: AgentId) -> bool:
         return src == resource and is_answer(body, src)
 
     if resource not in part.in_neighbours:
@@ -137,7 +138,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
 
 
 def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
-    rules = part.rules
+    rules = market_rules(part)
     limit = rules["stopping"].get("max_rounds")
     heard = yield Say(None, kind="bids", accepts=is_introduction)
     players = sorted(
@@ -202,12 +203,12 @@ def check(answer: Answer, fewest: int = 2) -> None:
         raise TooFew("no consumer; the market needs at least 1")
 
 
-def is_silence(body: Any, src: AgentId) -> bool:
+def is_silence(body: object, src: AgentId) -> bool:
     """Return whether the message body is empty."""
     return body is None
 
 
-def is_money(body: Any, src: AgentId) -> bool:
+def is_money(body: object, src: AgentId) -> bool:
     """Return whether the message body is a valid bid."""
     return _MONEY(body)
 
@@ -220,6 +221,6 @@ def is_introduction(body: Any, src: AgentId) -> bool:
     return _INTRODUCTION(body) and body[0] in (CONSUMER, SUPPLIER)
 
 
-def is_answer(body: Any, src: AgentId) -> bool:
+def is_answer(body: object, src: AgentId) -> bool:
     """Return whether the message body is a valid reply from the agent that sums the bids."""
     return _ANSWER(body) or _FULL_ANSWER(body)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.market import Consumer, Market, Supplier
@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.mechanisms.proportional.market import Side
+    from vicinal.mechanisms.proportional.schema import MarketInput, MarketRules
     from vicinal.node.protocol.part import AgentId
 
 CONSUMER, SUPPLIER = "consumer", "supplier"
@@ -22,6 +23,8 @@ START = 0.3
 # ROUNDING in a player's traded amount. These errors add up over the players, so the convergence test must
 # tolerate (number of players) * (total capacity) * ROUNDING.
 ROUNDING = 2.0**-50
+# The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
+MIN_TOLERANCE = 1e-12
 
 
 class Answer(NamedTuple):
@@ -48,7 +51,7 @@ class Answer(NamedTuple):
     weight: float = 0.0
     stalled: str = ""
 
-    def message(self) -> tuple[Any, ...]:
+    def message(self) -> tuple[object, ...]:
         """Return this reply as a message body. The optional fields are omitted if all have their defaults."""
         return self[:5] if self == Answer(*self[:5]) else tuple(self)
 
@@ -101,14 +104,14 @@ class Conduct(Protocol):
 Behave = Callable[["Side"], Conduct]
 
 
-def side_of(own: Mapping[str, Any], market: Market) -> Side:
+def side_of(own: MarketInput, market: Market) -> Side:
     """Build a player's ``Consumer`` or ``Supplier`` from its private input."""
     if own["role"] == CONSUMER:
         return Consumer(market, build(own["valuation"]))
     return Supplier(market, build(own["cost"]), own.get("capacity", 1.0))
 
 
-def fewest_suppliers(rules: Mapping[str, Any]) -> int:
+def fewest_suppliers(rules: MarketRules) -> int:
     """Return the minimum number of suppliers that the market needs under these rules.
 
     This is 1 if the rules allow a price-taking monopolist. Otherwise it is 2, because a strategic monopolist
@@ -213,7 +216,7 @@ DYNAMICS: Mapping[str, type[MarketBidder]] = {
 }
 
 
-def bidder_of(rules: Mapping[str, Any], me: AgentId, side: Side, behave: Behave | None) -> MarketBidder:
+def bidder_of(rules: MarketRules, me: AgentId, side: Side, behave: Behave | None) -> MarketBidder:
     """Build the bidder for the dynamics that the rules select."""
     conduct = side if behave is None else behave(side)
     return DYNAMICS[rules["dynamics"]](

@@ -12,6 +12,8 @@ from vicinal.node.protocol.imports import resolve
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.mechanisms.proportional.schema import CurveParameters
+
 
 class Curve(Protocol):
     """A valuation or cost function. A custom class must implement the methods ``value`` and ``slope``."""
@@ -95,14 +97,14 @@ FORMS: Mapping[str, type[Any]] = {"linear": Linear, "log": Log, "quadratic": Qua
 VALUATIONS, COSTS = ("linear", "log"), ("quadratic", "power", "linear")
 
 
-def build(own: Mapping[str, Any]) -> Curve:
+def build(own: CurveParameters) -> Curve:
     """Build a valuation or cost function from the dict ``own``. Its key ``form`` is a built-in name or
     ``module:Class``, and its other keys are the parameters.
 
     Raises:
         ValueError: if the form is unknown or its constructor fails.
     """
-    given = {key: value for key, value in own.items() if key != "form"}
+    given: dict[str, Any] = {key: value for key, value in own.items() if key != "form"}
     name = own["form"]
     if name in FORMS:
         return FORMS[name](*(float(given[key]) for key in FORMS[name].keys))  # type: ignore[no-any-return]

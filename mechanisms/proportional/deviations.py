@@ -10,6 +10,7 @@ from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import side_of
 from vicinal.mechanisms.proportional.equilibrium import Players
 from vicinal.mechanisms.proportional.market import payoff
+from vicinal.mechanisms.proportional.schema import market_inputs, market_results
 from vicinal.mechanisms.proportional.strategies import DeviatingConduct
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ class MarketDeviations(DeviationModel):
         market = Players.of(game).market
 
         def held(agent: str) -> Payoff:
-            own, result = game.private[agent], results[agent]
+            own, result = market_inputs(game)[agent], market_results(results)[agent]
             if own["role"] == RESOURCE:
                 return lambda strategy, round_: 0.0
             side, others = side_of(own, market), float(result["total"]) - float(result["bid"])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.mechanisms.proportional.bidding import CONSUMER
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     import numpy as np
 
     from vicinal.mechanisms.proportional.curves import Curve
+    from vicinal.mechanisms.proportional.schema import CurveParameters, MarketInput
     from vicinal.mechanisms.proportional.sections import CurveSection, PlayerSection
 
 NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
@@ -31,7 +32,7 @@ ROUNDING = 1e-9
 
 def drawn_curve(
     section: CurveSection, allowed: Sequence[str], key: str, rng: np.random.Generator, *, drawn: bool = True
-) -> dict[str, Any]:
+) -> CurveParameters:
     """Return a valuation or cost curve as a dict of its functional form and parameters. Random parameters are
     sampled in the order in which the form declares them.
 
@@ -74,7 +75,7 @@ def drawn_curve(
         if section.form in FORMS and (wanted := _expected_range(name, value)):
             raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", wanted))
         numbers[name] = list(value) if isinstance(value, tuple) else value
-    return {"form": section.form, **numbers}
+    return cast("CurveParameters", {"form": section.form, **numbers})
 
 
 def _expected_range(name: str, value: float) -> str | None:
@@ -97,7 +98,7 @@ def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
     return {"capacity": player.capacity}
 
 
-def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
+def check_defaults(own: Mapping[str, MarketInput], defaults: int) -> None:
     """Reject features that version 0.1 lacked, if the scenario asks for that version's behaviour (``defaults
     = 1``).
 
@@ -111,7 +112,7 @@ def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
             )
 
 
-def as_section(curve: Mapping[str, Any]) -> dict[str, Any]:
+def as_section(curve: CurveParameters) -> dict[str, object]:
     """Convert a curve back to its representation in a scenario file."""
     if ":" not in curve["form"]:
         return dict(curve)
@@ -135,14 +136,14 @@ def own_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
     return {f"{key}.form": curve.form for key, curve in curves.items() if ":" in curve.form}
 
 
-def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -> None:
+def checked_curve(agent: str, own: MarketInput, supply: float, key: str) -> None:
     """Validate a player's valuation or cost function over all amounts that it may buy or supply.
 
     Raises:
         Invalid: naming the agent, the amount and the defect.
     """
     buys = own["role"] == CONSUMER
-    spec = own["valuation" if buys else "cost"]
+    spec = own["valuation"] if buys else own["cost"]
     if spec["form"] in FORMS:
         if (first := build(spec).slope(0.0)) > LARGEST:
             got = f"agent {agent}: the slope at 0 is {first:.3g}"

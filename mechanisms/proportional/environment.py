@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import numpy as np
 
@@ -22,6 +22,7 @@ from vicinal.mechanisms.proportional.drawing import (
     drawn_curve,
     own_classes,
 )
+from vicinal.mechanisms.proportional.schema import MarketInput, MarketRules, market_inputs
 from vicinal.mechanisms.proportional.sections import MarketSection
 from vicinal.topologies.model import FromLinks
 
@@ -81,7 +82,7 @@ class TwoSidedMarket(Environment):
         own = _given(market, players) if market.players else _drawn(market, players, spec.seed)
         suppliers = sum(one["role"] == SUPPLIER for one in own.values())
         rules = {"answers": None, **spec.mechanism.model_dump(), "safeguarded": spec.defaults > 1}
-        if suppliers < fewest_suppliers(rules):
+        if suppliers < fewest_suppliers(cast("MarketRules", rules)):
             expected = (
                 "at least 2: a monopolist would raise its bid without limit, unless "
                 'mechanism.answers = "price-taking" with power = 1'
@@ -98,7 +99,7 @@ class TwoSidedMarket(Environment):
             checked_curve(i, one, supply, key)
         if market.resource in graph:
             own[market.resource] = {"role": RESOURCE}
-        return {i: own[i] for i in graph}
+        return {i: dict(own[i]) for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return an [environment] section that lists every player explicitly."""
@@ -152,7 +153,7 @@ class TwoSidedMarket(Environment):
         """Return a legend that marks consumers, suppliers and the resource agent."""
         from vicinal.interface.legend import Legend
 
-        roles = {i: own["role"] for i, own in game.private.items()}
+        roles = {i: own["role"] for i, own in market_inputs(game).items()}
         called = {RESOURCE: "the resource: adds up all bids"}
         return Legend(
             roles={i: called.get(role, role) for i, role in roles.items()},
@@ -174,7 +175,7 @@ def _names(market: MarketSection) -> list[str]:
     return found
 
 
-def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateInput]:
+def _given(market: MarketSection, players: Sequence[str]) -> dict[str, MarketInput]:
     """Build the private inputs from the table ``environment.players``."""
     for key in ("consumers", "suppliers", "valuations", "costs"):
         if getattr(market, key):
@@ -188,7 +189,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
             Problem("environment.players", f"no entry for {listed(missing)}", "a table for every agent")
         )
     rng = np.random.default_rng(0)  # unused, because listed players have no random parameters
-    found: dict[str, PrivateInput] = {}
+    found: dict[str, MarketInput] = {}
     for i in players:
         one, key = market.players[i], f"environment.players.{i}"
         if (one.valuation is None) == (one.cost is None):
@@ -202,11 +203,12 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
                 "role": SUPPLIER,
                 "cost": drawn_curve(one.cost, COSTS, f"{key}.cost", rng, drawn=False),
             }
-        found[i] |= capacity_of(one, key)
+        if entry := capacity_of(one, key):
+            found[i]["capacity"] = entry["capacity"]
     return found
 
 
-def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, PrivateInput]:
+def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, MarketInput]:
     """Sample each player's valuation or cost function, in order of id. The first ``market.consumers`` players
     are consumers, and the rest are suppliers.
 
@@ -217,7 +219,7 @@ def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str
         got = f"{market.consumers} consumers and {market.suppliers} suppliers"
         expected = f"as many as the topology has players, {len(players)}"
         raise Invalid(Problem("environment", got, expected))
-    rng, found = np.random.default_rng(seed), {}
+    rng, found = np.random.default_rng(seed), dict[str, MarketInput]()
     for k, i in enumerate(sorted(players)):
         buys = k < (market.consumers or 0)
         name, sections = ("valuations", market.valuations) if buys else ("costs", market.costs)

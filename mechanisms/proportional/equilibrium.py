@@ -10,6 +10,7 @@ from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import side_of
 from vicinal.mechanisms.proportional.market import Consumer, Market
 from vicinal.mechanisms.proportional.roots import bracket
+from vicinal.mechanisms.proportional.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -49,9 +50,9 @@ class Players:
     def of(cls, game: Game, agents: Iterable[str] | None = None) -> Players:
         """Build the players of a game, optionally restricted to ``agents``."""
         there = sorted(game.private if agents is None else agents)
-        own = {i: game.private[i] for i in there if game.private[i]["role"] != RESOURCE}
+        own = {i: market_inputs(game)[i] for i in there if market_inputs(game)[i]["role"] != RESOURCE}
         capacities = [one.get("capacity", 1.0) for one in own.values() if "cost" in one]
-        market = Market(len(capacities), game.rules.get("power", 1.0), math.fsum(capacities))
+        market = Market(len(capacities), market_rules(game).get("power", 1.0), math.fsum(capacities))
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
     def nash(self) -> MarketClearing:

@@ -21,6 +21,7 @@ from vicinal.mechanisms.proportional.bidding import (
 )
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.market import LARGEST, Market, regret
+from vicinal.mechanisms.proportional.schema import market_input, market_rules
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.spanning_tree import tree_sum
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
 FINEST = 1e-12
 
 
-def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
+def gossiping(part: AgentConfig, resume: object = None, behave: Behave | None = None) -> Protocol:
     """Run one consumer or supplier in a market whose players sum their bids among themselves.
 
     Args:
@@ -49,7 +50,7 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
         resume: always None, because the protocol takes no snapshots.
         behave: replaces the truthful responses of a deviating player.
     """
-    rules, own = part.rules, part.private
+    rules, own = market_rules(part), market_input(part)
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     routes = yield from survey(part.agent)
     players = len(routes.agents)
@@ -106,7 +107,7 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
 
 def _introductions(part: AgentConfig, routes: Routes) -> Generator[Say, Heard, Answer]:
     """Agree on the number of suppliers, their capacities and the largest marginal value."""
-    own, safeguarded = part.private, part.rules.get("safeguarded", False)
+    own, safeguarded = market_input(part), market_rules(part).get("safeguarded", False)
     sells = own["role"] == SUPPLIER
     value = 0.0 if sells else build(own["valuation"]).slope(0.0)
     capacity, width = own.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
@@ -130,8 +131,8 @@ class _BidAggregator:
     def __init__(self, part: AgentConfig, routes: Routes, market: Market, accuracy: float) -> None:
         self._part, self._routes, self._market = part, routes, market
         self._accuracy = max(accuracy, FINEST)
-        self._exactly = part.rules["sums"] == "tree"
-        self._sells = float(part.private["role"] == SUPPLIER)
+        self._exactly = market_rules(part)["sums"] == "tree"
+        self._sells = float(market_input(part)["role"] == SUPPLIER)
 
     def up(
         self, bid: float, restless: float, price: float, measured: Mapping[str, float]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional.curves import Linear, Power, Quadratic
 from vicinal.mechanisms.proportional.market import Supplier
+from vicinal.mechanisms.proportional.schema import market_rules
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
@@ -48,7 +49,7 @@ def unfit(game: Game, players: Players) -> str | None:
     """Return the reason why the welfare guarantee does not cover this market, or None for a covered
     market.
     """
-    if game.rules["answers"] != "strategic":
+    if market_rules(game)["answers"] != "strategic":
         return "players are price takers, who reach the optimum"
     if players.market.power != 1.0:
         return f"power = {players.market.power:g}; it is proved for 1"

@@ -22,6 +22,12 @@ from vicinal.mechanisms.proportional.equilibrium import Players
 from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
 from vicinal.mechanisms.proportional.market import Consumer, Side, payoff, regret
 from vicinal.mechanisms.proportional.planner import smallest_capacity
+from vicinal.mechanisms.proportional.schema import (
+    MarketRules,
+    RecordedMarketResult,
+    market_results,
+    market_rules,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -63,8 +69,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         exact: whether bids were summed exactly.
         price_taking, tolerance: copied from the rules.
     """
-    rules = run.game.rules
-    held = [_hold(run.game, rules, part, run.results) for part in run.finished_components]
+    rules = market_rules(run.game)
+    held = [_hold(run.game, rules, part, market_results(run.results)) for part in run.finished_components]
     whole: dict[str, Any] = {}
     for key in ("allocation", "target", "optimal_allocation", "taxes", "regrets", "payoffs"):
         whole[key] = {i: x for one in held for i, x in one[key].items()}
@@ -92,7 +98,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _hold(
-    game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Mapping[str, Any]]
+    game: Game, rules: MarketRules, part: Component, results: Mapping[str, RecordedMarketResult]
 ) -> dict[str, Any]:
     """Compare the outcome in one connected component of the graph with the equilibrium and the welfare
     optimum for that component's players.

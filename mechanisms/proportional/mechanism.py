@@ -9,7 +9,9 @@ from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
 from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.mechanisms.proportional.bidding import MIN_TOLERANCE
 from vicinal.mechanisms.proportional.deviations import MarketDeviations
+from vicinal.mechanisms.proportional.schema import market_inputs, market_rules
 from vicinal.mechanisms.proportional.sections import GossipSection, MechanismSection
 
 if TYPE_CHECKING:
@@ -21,9 +23,6 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
-
-# The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
-FINEST = 1e-12
 
 
 class Proportional(Mechanism):
@@ -54,8 +53,8 @@ class Proportional(Mechanism):
         with best-response dynamics.
         """
         mechanism = spec.mechanism
-        if spec.stopping.tolerance < FINEST:
-            expected = f"at least {FINEST:g}, or rounding keeps players from ever converging"
+        if spec.stopping.tolerance < MIN_TOLERANCE:
+            expected = f"at least {MIN_TOLERANCE:g}, or rounding keeps players from ever converging"
             raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
         if mechanism.answers == "price-taking" and mechanism.dynamics != "posting":
             got = f"got {shown(mechanism.dynamics)}"
@@ -86,24 +85,25 @@ class Proportional(Mechanism):
 
         if (refusal := refuse_capacities(game)) is not None:
             return refusal
-        needs_curvature = game.rules["answers"] == "price-taking" and not game.rules.get("safeguarded")
+        rules = market_rules(game)
+        needs_curvature = rules["answers"] == "price-taking" and not rules.get("safeguarded")
         if needs_curvature and (straight := _straight(game)) is not None:
             return Precheck(
                 refuse='mechanism.answers: got "price-taking", and the curve of '
                 f'{straight} is linear, so its amount is not unique at one price; expected "strategic", or '
                 "nonlinear curves, or defaults = 2"
             )
-        if not (thorough or game.rules["guarantee"]):
+        if not (thorough or rules["guarantee"]):
             return None
         players = Players.of(game)
         why = unfit(game, players)
-        if why is not None and game.rules["guarantee"]:
+        if why is not None and rules["guarantee"]:
             return Precheck(
                 refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1, "
                 "equal capacities and costs whose slope starts at 0 and is convex"
             )
         best = players.optimum()
-        nash = best if game.rules["answers"] == "price-taking" else players.nash()
+        nash = best if rules["answers"] == "price-taking" else players.nash()
         least = worst_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
         facts = {
             "suppliers": players.market.suppliers,
@@ -150,7 +150,7 @@ class Proportional(Mechanism):
         """
         from vicinal.mechanisms.proportional.equilibrium import Players
 
-        taking, players = game.rules["answers"] == "price-taking", Players.of(game)
+        taking, players = market_rules(game)["answers"] == "price-taking", Players.of(game)
         cleared = players.optimum() if taking else players.nash()
         return _amounts({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
 
@@ -213,10 +213,10 @@ def refuse_capacities(game: Game) -> Precheck | None:
     """Check that no supplier's capacity is so small that rounding would hide it in the sum of bids. Return a
     ``Precheck`` that refuses the run if capacities differ too much, and None otherwise.
     """
-    capacities = {i: own.get("capacity", 1.0) for i, own in game.private.items() if "cost" in own}
+    capacities = {i: own.get("capacity", 1.0) for i, own in market_inputs(game).items() if "cost" in own}
     small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
-    needed = FINEST * capacities[large] / capacities[small]
-    if small == large or needed <= game.rules["stopping"]["tolerance"]:
+    needed = MIN_TOLERANCE * capacities[large] / capacities[small]
+    if small == large or needed <= market_rules(game)["stopping"]["tolerance"]:
         return None
     return Precheck(
         refuse=f"environment.players.{large}.capacity: got {capacities[large]:g}, and {small} has "
@@ -242,7 +242,7 @@ def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quanti
 
 def _straight(game: Game) -> str | None:
     """Return the id of a player whose valuation or cost is linear, or None if there is none."""
-    for i, own in game.private.items():
+    for i, own in market_inputs(game).items():
         curve = own.get("valuation") or own.get("cost") or {"form": ""}
         if curve["form"] == "linear" or curve.get("exponent") == 1.0:
             return i

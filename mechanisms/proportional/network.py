@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional._search import ProgressMonitor
 from vicinal.mechanisms.proportional.agent import (
@@ -28,6 +28,7 @@ from vicinal.mechanisms.proportional.flows import Sender
 from vicinal.mechanisms.proportional.market import LARGEST, Market, Supplier, payoff, regret
 from vicinal.mechanisms.proportional.posting import IncrementalPricing
 from vicinal.mechanisms.proportional.routing import loads_of
+from vicinal.mechanisms.proportional.schema import MarketInput, market_input, market_rules
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.extremes import maximum, minimum
 from vicinal.node.consensus.survey import survey
@@ -86,7 +87,7 @@ class _Trader:
     bids: dict[str, float] = field(default_factory=dict)
 
 
-def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -> Protocol:
+def sending(part: AgentConfig, resume: object = None, claim: Claim | None = None) -> Protocol:
     """Run one agent of a network market: a consumer, a supplier, or the agent that prices an edge.
 
     Args:
@@ -95,7 +96,11 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
         claim: maps a deviating player's true curve to the one that it pretends to have.
     """
     routes = yield from survey(part.agent)
-    own, stopping, safeguarded = part.private, part.rules["stopping"], part.rules.get("safeguarded")
+    own, stopping, safeguarded = (
+        market_input(part),
+        market_rules(part)["stopping"],
+        market_rules(part).get("safeguarded"),
+    )
     accuracy = stopping["tolerance"]
     if safeguarded:
         capacity = own.get("capacity", 1.0) if own["role"] == SUPPLIER else LARGEST
@@ -121,14 +126,18 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
 
 def _stall_detector(part: AgentConfig) -> Callable[[float], bool]:
     """Create a stall detector. The agent calls it with each round's error; True means give up."""
-    return ProgressMonitor(_WINDOW, _PATIENCE).stalled if part.rules.get("safeguarded") else lambda _: False
+    return (
+        ProgressMonitor(_WINDOW, _PATIENCE).stalled
+        if market_rules(part).get("safeguarded")
+        else lambda _: False
+    )
 
 
 def _player(
     part: AgentConfig, routes: Routes, claim: Claim | None, accuracy: float
 ) -> Generator[Say, Heard, NetworkMarketResult]:
-    own, stopping = part.private, part.rules["stopping"]
-    true = build(own["valuation" if own["role"] == CONSUMER else "cost"])
+    own, stopping = market_input(part), market_rules(part)["stopping"]
+    true = build(own["valuation"] if own["role"] == CONSUMER else own["cost"])
     played = true if claim is None else claim(true)
     announced = played.slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
     gone = {e: NOBODY for e in [own.get("edge")] if e is not None and e not in part.in_neighbours}
@@ -176,7 +185,7 @@ def _player(
     )
 
 
-def left_of(own: Mapping[str, Any], edges: Collection[str]) -> Mapping[str, Any]:
+def left_of(own: MarketInput, edges: Collection[str]) -> MarketInput:
     """Restrict a consumer's private input to the routes that use only these edges."""
     if own["role"] != CONSUMER:
         return own
@@ -188,7 +197,7 @@ def left_of(own: Mapping[str, Any], edges: Collection[str]) -> Mapping[str, Any]
 class Buyer:
     """The bidding state and payoffs of a consumer on a network."""
 
-    def __init__(self, own: Mapping[str, Any], curve: Curve, suppliers: Mapping[str, float]) -> None:
+    def __init__(self, own: MarketInput, curve: Curve, suppliers: Mapping[str, float]) -> None:
         arcs = {e: (a, b) for e, (a, b) in own["arcs"].items()}
         ways = tuple(map(tuple, own["routes"]))
         self.sender = Sender(curve, own["source"], own["sink"], arcs, ways, suppliers)
@@ -261,7 +270,7 @@ class Seller:
         return payoff(self.side, bid, rest) if bid is not None else 0.0
 
 
-def _side(own: Mapping[str, Any], curve: Curve, answers: Mapping[AgentId, Answer]) -> Buyer | Seller:
+def _side(own: MarketInput, curve: Curve, answers: Mapping[AgentId, Answer]) -> Buyer | Seller:
     suppliers = {e: answer.market().supply for e, answer in answers.items()}
     if own["role"] == CONSUMER:
         return Buyer(own, curve, suppliers)
@@ -270,7 +279,7 @@ def _side(own: Mapping[str, Any], curve: Curve, answers: Mapping[AgentId, Answer
 
 
 def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, Heard, NetworkMarketResult]:
-    stopping = part.rules["stopping"]
+    stopping = market_rules(part)["stopping"]
     heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_introduction)
     buyers = {i for i, (role, _) in heard.direct.items() if role == CONSUMER}
     opening = opening_answer(heard.direct.values())

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.strategies import STRATEGIES
+from vicinal.mechanisms.proportional.schema import market_results
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff
     from vicinal.interface.game import Game, Results
     from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.proportional.network import Buyer, Seller
 
 
 class NetworkMarketDeviations(DeviationModel):
@@ -30,14 +32,14 @@ class NetworkMarketDeviations(DeviationModel):
         def held(agent: str) -> Payoff:
             if agent not in sides:
                 return lambda strategy, round_: 0.0  # an agent that only prices an edge has no payoff
-            result = results[agent]
+            result = market_results(results)[agent]
             others = {e: max(0.0, result["totals"][e] - b) for e, b in result["bids"].items()}
             return lambda strategy, round_: _paid(sides[agent], strategy, others)
 
         return {agent: held(agent) for agent in agents}
 
 
-def _paid(side: Any, strategy: Strategy, others: Mapping[str, float]) -> float:
+def _paid(side: Buyer | Seller, strategy: Strategy, others: Mapping[str, float]) -> float:
     from vicinal.mechanisms.proportional.strategies import ReportedCurve
 
     lie = strategy.lie(False)

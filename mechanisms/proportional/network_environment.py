@@ -22,11 +22,12 @@ from vicinal.mechanisms.proportional.drawing import (
     drawn_curve,
     own_classes,
 )
+from vicinal.mechanisms.proportional.schema import MarketInput, market_inputs
 from vicinal.mechanisms.proportional.sections import NetworkSection
 from vicinal.topologies.model import FromLinks
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.interface.game import Amounts, Game, PrivateInput
@@ -91,7 +92,7 @@ class TwoSidedNetwork(Environment):
                 got = "is zero, so no positive price may clear its edge"
                 expected = 'a small cost, such as form = "quadratic" at a thousandth of the other costs'
                 raise Invalid(Problem(f"environment.players.{i}.cost", got, expected))
-        return {i: own[i] for i in graph}
+        return {i: dict(own[i]) for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return an [environment] section that lists every player with its sampled parameters."""
@@ -146,8 +147,10 @@ class TwoSidedNetwork(Environment):
 
         roles: dict[str, str] = {}
         arcs: dict[str, Sequence[str]] = {}
-        users: dict[str, dict[str, float]] = {i: {} for i, o in game.private.items() if o["role"] == RESOURCE}
-        for i, own in game.private.items():
+        users: dict[str, dict[str, float]] = {
+            i: {} for i, o in market_inputs(game).items() if o["role"] == RESOURCE
+        }
+        for i, own in market_inputs(game).items():
             if own["role"] == CONSUMER:
                 roles[i] = f"consumer, from {own['source']} to {own['sink']}"
                 arcs.update(own["arcs"])
@@ -159,11 +162,11 @@ class TwoSidedNetwork(Environment):
         return Legend(
             links=[Link(e, None, users[e], (a, b)) for e, (a, b) in sorted(arcs.items())],
             roles=roles,
-            givers=frozenset(i for i, own in game.private.items() if own["role"] == SUPPLIER),
+            givers=frozenset(i for i, own in market_inputs(game).items() if own["role"] == SUPPLIER),
         )
 
 
-def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
+def around(own: Mapping[str, MarketInput]) -> nx.DiGraph:
     """Build the communication graph. Each network edge has an agent that sets its price, and that agent is
     connected to the edge's buyers and sellers.
     """
@@ -191,14 +194,14 @@ def routes_of(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list
     return sorted(found, key=lambda way: (len(way), way))
 
 
-def _told(spec: Scenario) -> dict[str, PrivateInput]:
+def _told(spec: Scenario) -> dict[str, MarketInput]:
     """Build each agent's private input. Random parameters are sampled in order of player id.
 
     Raises:
         Invalid: naming the player and the missing key, superfluous key or unreachable sink.
     """
     network, rng = spec.environment, np.random.default_rng(spec.seed)
-    own: dict[str, PrivateInput] = {e: {"role": RESOURCE} for e in network.edges}
+    own: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in network.edges}
     for i, player in sorted(network.players.items()):
         key = f"environment.players.{i}"
         if i in network.edges:
@@ -209,9 +212,10 @@ def _told(spec: Scenario) -> dict[str, PrivateInput]:
             own[i] = {"role": SUPPLIER, "cost": drawn_curve(player.cost, COSTS, f"{key}.cost", rng)}
             own[i]["edge"] = player.edge
         else:
-            own[i] = {"role": CONSUMER, **_way(key, player, network.edges)}
+            own[i] = _way(key, player, network.edges)
             own[i]["valuation"] = drawn_curve(player.valuation, VALUATIONS, f"{key}.valuation", rng)
-        own[i] |= capacity_of(player, key)
+        if entry := capacity_of(player, key):
+            own[i]["capacity"] = entry["capacity"]
     used = {e for one in own.values() if one["role"] == CONSUMER for e in one["arcs"]}
     if not used:
         raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
@@ -233,7 +237,7 @@ def _told(spec: Scenario) -> dict[str, PrivateInput]:
     return own
 
 
-def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[str]]) -> PrivateInput:
+def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[str]]) -> MarketInput:
     places = sorted({place for ends in edges.values() for place in ends})
     for end in ("source", "sink"):
         _check_known(f"{key}.{end}", getattr(player, end), places)
@@ -249,10 +253,16 @@ def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[st
             Problem(f"{key}.sink", got, "fewer routes: a consumer evaluates each one in every round")
         )
     arcs = {e: list(edges[e]) for e in sorted({e for route in routes for e in route})}
-    return {"source": player.source, "sink": player.sink, "arcs": arcs, "routes": routes}
+    return {
+        "role": CONSUMER,
+        "source": str(player.source),
+        "sink": str(player.sink),
+        "arcs": arcs,
+        "routes": routes,
+    }
 
 
-def _check_known(key: str, name: str | None, known: Sequence[str] | Mapping[str, Any]) -> None:
+def _check_known(key: str, name: str | None, known: Collection[str]) -> None:
     if name not in known:
         near = did_you_mean(name or "", list(known))
         raise Invalid(Problem(key, f"got {shown(name)}", f"one of {listed(tuple(known))}{near}"))

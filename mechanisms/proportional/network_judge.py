@@ -19,11 +19,12 @@ from vicinal.mechanisms.proportional.planner import (
     supplies_of,
     welfare,
 )
+from vicinal.mechanisms.proportional.schema import RecordedMarketResult, market_results, market_rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.interface.game import FinishedRun, Game, Results
+    from vicinal.interface.game import FinishedRun, Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
@@ -55,7 +56,10 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         tax_scale: the value of total capacity at the prices.
         tolerance: copied from the rules.
     """
-    held = [_hold(run.game.among(part.agents), part, run.results) for part in run.finished_components]
+    held = [
+        _hold(run.game.among(part.agents), part, market_results(run.results))
+        for part in run.finished_components
+    ]
     whole: dict[str, Any] = {}
     for key in (
         "allocation",
@@ -80,11 +84,11 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "imbalance": max((x for one in held if (x := one["imbalance"]) is not None), default=None),
         "ratio": min((one["ratio"] for one in gaining), default=None),
         "least_ratio": min(least) if least and None not in least else None,
-        "tolerance": run.game.rules["stopping"]["tolerance"],
+        "tolerance": market_rules(run.game)["stopping"]["tolerance"],
     }
 
 
-def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
+def _hold(game: Game, part: Component, results: Mapping[str, RecordedMarketResult]) -> dict[str, Any]:
     """Compare the outcome in one connected component of the graph with the equilibrium and the welfare
     optimum for that component's players.
     """
@@ -108,7 +112,7 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     slopes = {i: side.steepest for i, side in sides.items()}
     # A consumer's regret (its gain from a better bid) is measured relative to its marginal value. Take that
     # value at the equilibrium flow: at zero flow it can be so large that any regret looks negligible.
-    if game.rules.get("safeguarded"):
+    if market_rules(game).get("safeguarded"):
         slopes |= {i: s.sender.curve.slope(nash[i]) for i, s in sides.items() if isinstance(s, Buyer)}
     unit = {
         i: max(smallest * max([slopes[i], *(prices[e] for e in bids[i])]), _NEGLIGIBLE * most) for i in sides

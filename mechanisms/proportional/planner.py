@@ -13,6 +13,7 @@ from vicinal.mechanisms.proportional.network import Buyer, Seller, left_of
 from vicinal.mechanisms.proportional.posting import IncrementalPricing
 from vicinal.mechanisms.proportional.roots import crossing
 from vicinal.mechanisms.proportional.routing import best_flows, loads_of
+from vicinal.mechanisms.proportional.schema import market_inputs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -120,8 +121,8 @@ def markets_of(game: Game) -> dict[str, int]:
     """Return each edge's number of suppliers. Edges with fewer than two suppliers or no consumer are left
     out, because they cannot trade.
     """
-    sold = [own["edge"] for own in game.private.values() if own["role"] == SUPPLIER]
-    asked = {e for own in game.private.values() if own["role"] == CONSUMER for e in own["arcs"]}
+    sold = [own["edge"] for own in market_inputs(game).values() if own["role"] == SUPPLIER]
+    asked = {e for own in market_inputs(game).values() if own["role"] == CONSUMER for e in own["arcs"]}
     return {e: sold.count(e) for e in game.private if e in asked and sold.count(e) >= 2}
 
 
@@ -130,14 +131,16 @@ def supplies_of(game: Game) -> dict[str, float]:
     out.
     """
     return {
-        e: math.fsum(own.get("capacity", 1.0) for own in game.private.values() if own.get("edge") == e)
+        e: math.fsum(own.get("capacity", 1.0) for own in market_inputs(game).values() if own.get("edge") == e)
         for e in markets_of(game)
     }
 
 
 def smallest_capacity(game: Game) -> float:
     """Return the smallest capacity of any supplier. Tolerances on traded amounts are relative to it."""
-    capacities = (float(own.get("capacity", 1.0)) for own in game.private.values() if own["role"] == SUPPLIER)
+    capacities = (
+        float(own.get("capacity", 1.0)) for own in market_inputs(game).values() if own["role"] == SUPPLIER
+    )
     return min(capacities, default=1.0)
 
 
@@ -145,7 +148,7 @@ def sides_of(game: Game) -> dict[str, Buyer | Seller]:
     """Build each player's ``Buyer`` or ``Seller`` from its true valuation or cost function."""
     markets, supplies = markets_of(game), supplies_of(game)
     found: dict[str, Buyer | Seller] = {}
-    for i, own in game.private.items():
+    for i, own in market_inputs(game).items():
         if own["role"] == CONSUMER:
             found[i] = Buyer(left_of(own, markets), build(own["valuation"]), supplies)
         elif own["role"] == SUPPLIER:
@@ -162,7 +165,7 @@ def welfare(game: Game, amounts: Mapping[str, float]) -> float:
     """Return total valuation minus total cost."""
     found = []
     for i, x in amounts.items():
-        own = game.private[i]
+        own = market_inputs(game)[i]
         buys = own["role"] == CONSUMER
         found.append(build(own["valuation"]).value(x) if buys else -build(own["cost"]).value(max(x, 0.0)))
     return math.fsum(found)

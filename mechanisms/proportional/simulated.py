@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.proportional.schema import MarketInput
 
 
 def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
@@ -88,8 +89,11 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
     own = _skeleton(len(graph))
     for one in own.values():
         if one["role"] == CONSUMER:
-            numbers = {"weight": rng.uniform(0.5, 3.0), "scale": rng.uniform(0.5, 2.0)}
-            one["valuation"] = {"form": "log", **numbers}
+            one["valuation"] = {
+                "form": "log",
+                "weight": rng.uniform(0.5, 3.0),
+                "scale": rng.uniform(0.5, 2.0),
+            }
         elif one["role"] == SUPPLIER:
             one["cost"] = {"form": "quadratic", "slope": rng.uniform(0.3, 2.0)}
     rules = {
@@ -98,10 +102,10 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
         "safeguarded": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-5)), "max_rounds": 300},
     }
-    return rules, own
+    return rules, {i: dict(one) for i, one in own.items()}
 
 
-def _skeleton(agents: int) -> dict[str, PrivateInput]:
+def _skeleton(agents: int) -> dict[str, MarketInput]:
     """Return the roles and routes of a network market with this many agents, but at least 7. The network has
     two edges in series. With 10 or more agents, a third edge runs parallel to both.
     """
@@ -109,15 +113,15 @@ def _skeleton(agents: int) -> dict[str, PrivateInput]:
     arcs = {"e0": ("x", "y"), "e1": ("y", "z"), "e2": ("x", "z")}
     if agents < 10:
         del arcs["e2"]
-    own: dict[str, PrivateInput] = {e: {"role": RESOURCE} for e in arcs}
+    own: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in arcs}
     for k in range(agents - len(arcs)):
         if k < 2 * len(arcs):
             own[f"s{k:02d}"] = {"role": SUPPLIER, "edge": f"e{k // 2}"}
         else:
             routes = routes_of(arcs, "x", "z") if k % 2 == 0 else [["e0"]]
             used = {e: list(arcs[e]) for e in sorted({e for route in routes for e in route})}
-            ends = {"source": "x", "sink": "z" if k % 2 == 0 else "y"}
-            own[f"c{k:02d}"] = {"role": CONSUMER, **ends, "arcs": used, "routes": routes}
+            sink = "z" if k % 2 == 0 else "y"
+            own[f"c{k:02d}"] = {"role": CONSUMER, "source": "x", "sink": sink, "arcs": used, "routes": routes}
     return own
 
 

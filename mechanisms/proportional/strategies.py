@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.market import Side
     from vicinal.node.protocol import Protocol
+    from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentConfig
 
 
@@ -103,12 +104,12 @@ class _Taker:
     def __init__(self, side: Side) -> None:
         self._side = side
 
-    def demand(self, price: Any, ridge: Any = 0.0) -> Any:
+    def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Return the amount that a price taker wants at this price."""
         return np.array([self._side.taking(float(price[0]))])
 
 
-def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+def bidding(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
     """Return the protocol of a deviating player in a single-good market, with or without a central agent that
     sums the bids.
     """
@@ -116,7 +117,7 @@ def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
     return life(part, resume, lambda side: DeviatingConduct(side, strategy, part.agent))
 
 
-def claiming(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+def claiming(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
     """Return the protocol of a player that misreports its valuation or cost in a network market."""
     lie = strategy.lie(False)
     return sending(part, resume, lambda curve: curve if lie.truth else ReportedCurve(curve, lie))

@@ -10,15 +10,15 @@ import numpy as np
 
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
-from vicinal.mechanisms.summary import EchoContract
 from vicinal.mechanisms.summary import agent as scalable
+from vicinal.mechanisms.summary.contracts import EchoContract
 from vicinal.node.protocol import AgentConfig, lockstep
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.mechanisms.goods.optimum import Optimum
-    from vicinal.mechanisms.summary import TreePosition
+    from vicinal.mechanisms.summary.place import TreePosition
     from vicinal.node.utilities import Utility
 
 
@@ -30,7 +30,7 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
     rules, agents, diameter = (
-        goods_rules(parts[first].contract),
+        goods_rules(parts[first].rules),
         ground[first].tree.agents,
         ground[first].tree.diameter,
     )

@@ -13,11 +13,12 @@ import numpy as np
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.goods._search.seats import Seat, _share, _UpperLimit
 from vicinal.mechanisms.goods._search.sums import sum_by_tree
-from vicinal.mechanisms.summary import AnchoredContract, AnchoredPublicContract, SummaryParameters
+from vicinal.mechanisms.summary.contracts import AnchoredContract, AnchoredPublicContract
+from vicinal.mechanisms.summary.weights import SummaryParameters
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.goods._scales import Scales
-    from vicinal.mechanisms.summary import TreePosition
+    from vicinal.mechanisms.summary.place import TreePosition
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig
     from vicinal.node.utilities import Utility

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    rules = part.rules
+    rules = goods_rules(part.rules)
     return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
 
 
@@ -56,7 +56,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     members = tuple(sorted(parts))
     if (whole := start_whole_network({i: parts[i] for i in members})) is not None:
         return (yield from whole)
-    rules = goods_rules(parts[members[0]].contract)
+    rules = goods_rules(parts[members[0]].rules)
     utilities = {i: utility_of(parts[i]) for i in members}
     ground = yield from one_by_one(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}

@@ -32,7 +32,7 @@ from __future__ import annotations
 import math
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Self, cast
+from typing import TYPE_CHECKING, Self, cast
 
 import numpy as np
 
@@ -143,7 +143,7 @@ class SummaryContract(ABC):
         """Return the initial message, which is all zeros."""
         return np.zeros(self.shape)
 
-    def accepts(self, body: Any, src: AgentId) -> bool:
+    def accepts(self, body: object, src: AgentId) -> bool:
         """Return whether a message body is a float64 array with the shape that its sender announced."""
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.interface.game import Game, Rules, Workload
-    from vicinal.mechanisms.summary import SummaryParameters
+    from vicinal.mechanisms.summary.weights import SummaryParameters
     from vicinal.topologies.model import Scenario
 
 
@@ -132,13 +132,14 @@ class TreeSummary(GoodsMechanism):
             return Precheck(refuse=f"mechanism: {error}")
         delta = " ".join(f"{x:.4f}" for x in agreed.delta.tolist())
         doubt = None
-        if game.rules.get("bounded"):
+        rules = goods_rules(game.rules)
+        if rules.get("bounded"):
             from vicinal.mechanisms.goods.judge import undetermined
 
             doubt = undetermined(game)
         if not agreed.guaranteed:
             doubt = (
-                f"no guarantee: variant {game.rules['variant']!r} at delta = {agreed.delta.tolist()} has the "
+                f"no guarantee: variant {rules['variant']!r} at delta = {agreed.delta.tolist()} has the "
                 f"certificate L = {agreed.limit:.9g}; expected below 1"
             )
         return Precheck(
@@ -165,8 +166,9 @@ def foreseen_terms(game: Game) -> SummaryParameters:
     from vicinal.node.utilities import build
     from vicinal.node.utilities.many import _join_quadratics
 
+    rules = goods_rules(game.rules)
     if (joined := _join_quadratics(game.private.values())) is not None:
-        low, high = weights._joined_bounds(joined, len(game.private), game.rules)
-        return weights._shared_terms(low, high, True, game.rules, "features" in game.rules, diameter=2)
-    everybody = [weights.contribution_of(build(own), game.rules) for own in game.private.values()]
-    return weights.foreseen(everybody, game.rules, "features" in game.rules)
+        low, high = weights._joined_bounds(joined, len(game.private), rules)
+        return weights._shared_terms(low, high, True, rules, "features" in rules, diameter=2)
+    everybody = [weights.contribution_of(build(own), rules) for own in game.private.values()]
+    return weights.foreseen(everybody, rules, "features" in rules)

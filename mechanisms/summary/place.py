@@ -14,6 +14,10 @@ if TYPE_CHECKING:
 
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
+_Ids = tuple[AgentId, ...]
+# A ``TreePosition`` in a snapshot: the agent, its echo, its layout, and each neighbour with its layout.
+PackedPosition = tuple[AgentId, AgentId, _Ids, _Ids, tuple[tuple[AgentId, _Ids, _Ids], ...]]
+
 
 @dataclass(frozen=True, slots=True)
 class Layout:
@@ -94,13 +98,13 @@ class TreePosition:
         echo = start[self.echo] + self.layouts[self.echo].q(self.me)
         return RowSelection(added, segments, [start[j] for j in self.own.carried], echo)
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> PackedPosition:
         """Convert the tree position to plain values for a crash-recovery snapshot."""
         theirs = tuple((j, one.neighbours, one.carried) for j, one in self.layouts.items())
         return (self.me, self.echo, self.own.neighbours, self.own.carried, theirs)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> TreePosition:
+    def unpack(cls, values: PackedPosition) -> TreePosition:
         """Restore an instance from the output of ``pack``."""
         me, echo, neighbours, carried, theirs = values
         return cls(me, echo, Layout(neighbours, carried), {j: Layout(n, i) for j, n, i in theirs})
@@ -136,7 +140,7 @@ def roles(me: AgentId, tree: ConvergecastResult) -> Generator[Say, Heard, TreePo
     """
     own, echo = layout_of(me, tree), echo_of(tree)
 
-    def accepts(body: Any, src: AgentId) -> bool:
+    def accepts(body: object, src: AgentId) -> bool:
         if type(body) is not tuple or len(body) != 2 or not all(map(_ascending, body)):
             return False
         neighbours, carried = body

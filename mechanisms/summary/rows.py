@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -111,7 +111,7 @@ class Rows:
         """Return the validator for messages to the group's k-th agent; see ``SummaryContract.accepts``."""
         layouts, goods = self._places[k].layouts, self._inverse.shape[1]
 
-        def accepts(body: Any, src: AgentId) -> bool:
+        def accepts(body: object, src: AgentId) -> bool:
             shape = (layouts[src].rows, goods) if src in layouts else None
             return type(body) is np.ndarray and body.shape == shape and body.dtype == np.float64
 

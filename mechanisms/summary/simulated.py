@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import networkx as nx
 
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.game.outcome import AllocationResult
     from vicinal.mechanisms.goods.simulated import Records
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
@@ -59,12 +60,12 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
 
 
 def summary(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Check a simulated run, and yield a message for each problem. The checks are that the agents report
     the spanning tree's size correctly, that the allocation is accurate, and that no agent stops too early.
     """
-    rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
+    rules, first = goods_rules(next(iter(parts.values())).rules), next(iter(results.values()))
     depth = tree_depth(parts)
     if not depth <= first.diameter <= 2 * depth:
         yield f"D = {first.diameter} on a tree of depth {depth}"
@@ -72,11 +73,11 @@ def summary(
     if first.agents != len(parts):
         yield f"N = {first.agents}, expected {len(parts)}"
     if first.play_rounds != rules["stopping"].get("max_rounds"):
-        yield from nobody_early(first.play_rounds, depth, records, share_of(goods_rules(rules)))
+        yield from nobody_early(first.play_rounds, depth, records, share_of(rules))
 
 
 def free_summary(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Check a simulated asynchronous run, and yield a message for each problem. The checks are that the
     agents report the spanning tree's size correctly and that the allocation is accurate.

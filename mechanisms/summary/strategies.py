@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.goods.strategies import answering
 from vicinal.mechanisms.summary.agent import scalable
@@ -12,6 +12,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 
-def scaling(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+def scaling(part: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy) -> Protocol:
     """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
     return scalable(part, resume, answering(part.agent, strategy))

@@ -6,13 +6,14 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.goods.private_contraction import MARGIN
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.part import AgentId
 
 # The default upper limit on an agent's weight in the "weighted" variant, where weights sum to 1. It is a
@@ -66,7 +67,7 @@ class VariantParameters:
     stretch: float = 1.0
 
 
-def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
+def anchored(column: GoodStatistics, contract: GoodsRules, scalar: bool) -> VariantParameters:
     """Choose the parameters of the "anchored" variant. An agent's weight is proportional to the midpoint of
     its curvature range, and the default price scale is the sum of all midpoints.
 
@@ -89,7 +90,7 @@ def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
     )
 
 
-def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
+def plain(column: GoodStatistics, contract: GoodsRules, scalar: bool) -> VariantParameters:
     """Choose the parameters of the "plain" variant, in which each of the N agents has the weight 1/N.
 
     The default price scale is delta = 1.02 N max hi / 2. Demands are rescaled by N/(N-1).
@@ -115,7 +116,7 @@ def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> 
     )
 
 
-def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
+def weighted(column: GoodStatistics, contract: GoodsRules, scalar: bool) -> VariantParameters:
     """Choose the parameters of the "weighted" variant. An agent's weight is proportional to the midpoint of
     its curvature range, up to a cap.
 

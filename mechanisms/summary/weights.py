@@ -59,7 +59,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -69,6 +69,7 @@ from vicinal.node.consensus.spanning_tree import ConvergecastResult
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.mechanisms.summary.variants import VariantParameters
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
@@ -121,7 +122,7 @@ class Contribution:
         return tuple((0.5 * (self.low + self.high)).tolist())
 
 
-def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
+def contribution_of(utility: Utility, rules: GoodsRules) -> Contribution:
     """Return bounds on the curvature of an agent's utility, from which the mechanism's parameters are chosen.
 
     For public goods, they bound the eigenvalues of the negated Hessian. For private goods, they bound those
@@ -208,7 +209,7 @@ class SummaryParameters:
 
 
 def terms(
-    tree: ConvergecastResult, own: Contribution, contract: Mapping[str, Any], public: bool
+    tree: ConvergecastResult, own: Contribution, contract: GoodsRules, public: bool
 ) -> SummaryParameters:
     """Compute this agent's weight, the price scale and the contraction bound. The values that all agents
     share are bit-identical at every agent.
@@ -273,9 +274,7 @@ def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
 
 
-def foreseen(
-    everybody: Sequence[Contribution], contract: Mapping[str, Any], public: bool
-) -> SummaryParameters:
+def foreseen(everybody: Sequence[Contribution], contract: GoodsRules, public: bool) -> SummaryParameters:
     """Compute the mechanism's parameters centrally from all agents' curvature ranges. Only the values that
     all agents share, such as the price scale, are valid in the result.
 
@@ -288,7 +287,7 @@ def foreseen(
     return _shared_terms(low, high, all(one.separable for one in everybody), contract, public, diameter=2)
 
 
-def _joined_bounds(joined: Utility, agents: int, rules: Mapping[str, Any]) -> tuple[Matrix, Matrix]:
+def _joined_bounds(joined: Utility, agents: int, rules: GoodsRules) -> tuple[Matrix, Matrix]:
     """Return all agents' lower and upper curvature bounds (``low`` and ``high`` of ``Contribution``), with
     one row per agent.
 
@@ -307,7 +306,7 @@ def _joined_bounds(joined: Utility, agents: int, rules: Mapping[str, Any]) -> tu
 
 
 def _shared_terms(
-    low: Matrix, high: Matrix, separable: bool, contract: Mapping[str, Any], public: bool, diameter: int
+    low: Matrix, high: Matrix, separable: bool, contract: GoodsRules, public: bool, diameter: int
 ) -> SummaryParameters:
     """Compute the parameters that all agents share, from curvature bounds with one row per agent."""
     maxima = np.hstack([high, -low, (high - low) / (high + low)]).max(axis=0)

@@ -11,6 +11,7 @@ from vicinal.mechanisms.trading.bids import most, raised
 from vicinal.mechanisms.trading.judge import SPENT
 from vicinal.mechanisms.trading.optimum import _demands, links_of
 from vicinal.mechanisms.trading.post import Post
+from vicinal.mechanisms.trading.schema import trading_inputs, trading_results, trading_rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,7 +26,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     In asynchronous mode, agents report at slightly different times, so the limit is the square root of the
     stopping tolerance. Otherwise only rounding is allowed.
     """
-    game, results = evidence.loaded.game(), evidence.results
+    game, results = evidence.loaded.game(), trading_results(evidence.results)
     demands = _demands(game)
     served = {i: tuple(demand) for i, demand in demands.items() if demand}
     for i, result in results.items():
@@ -34,8 +35,8 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
         if result["costs"].keys() != set(served.get(i, ())) or not spent:
             yield ExpectedField(i, "costs", "one budget, spent on the links that it needs")
             return  # the outcome cannot be recomputed from invalid bids
-    limit = math.sqrt(game.rules["stopping"]["tolerance"]) if evidence.free else SPENT
-    post = Post(links_of(game.private), served, game.rules["rho"], demands)
+    limit = math.sqrt(trading_rules(game)["stopping"]["tolerance"]) if evidence.free else SPENT
+    post = Post(links_of(game.private), served, trading_rules(game)["rho"], demands)
     bids = {i: dict(results[i]["costs"]) for i in served}
     amounts, prices = post.utilities(bids), post.prices(bids)
     for i, result in results.items():
@@ -44,9 +45,9 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             "could": most(post.offers(bids, i).values(), post.power) if i in served else 0.0,
         }
         for name, value in expected.items():
-            if relative_difference(result[name], value) > limit:
+            if relative_difference(evidence.results[i][name], value) > limit:
                 yield ExpectedField(i, name, value)
-        due = {j: prices[j] for j in game.private[i]["holds"]}
+        due = {j: prices[j] for j in trading_inputs(game)[i]["holds"]}
         # Choose the scale against which each link's price error is measured. In asynchronous mode the price
         # itself is unsuitable, because a near-zero price never converges in relative terms. Use the lowest
         # price at which one of the link's users would spend its whole budget on that link.

@@ -16,11 +16,12 @@ from vicinal.mechanisms.trading.bids import (
     share,
     split,
 )
+from vicinal.mechanisms.trading.schema import LinkBid, NamedPriceReply, trading_input, trading_rules
 from vicinal.mechanisms.trading.strategies import claimed
 from vicinal.node.protocol.shapes import AMOUNT, FLAG, POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Mapping, Sequence
 
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
@@ -68,7 +69,7 @@ class LinkBidder:
     """
 
     def __init__(self, part: AgentConfig, strategy: Strategy | None = None) -> None:
-        own, rules = part.private, part.rules
+        own, rules = trading_input(part), trading_rules(part)
         self._power, self._best = 1.0 - rules["rho"], rules["response"] == "best"
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(own["needs"])
@@ -88,7 +89,7 @@ class LinkBidder:
         self.regret: float | None = 0.0
 
     @property
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """The mutable state as plain values, for saving and restoring snapshots."""
         closed = self.allocation, self.costs, self.could, self.satisfied, self.regret
         return self._costs, self._amount, self._last, closed
@@ -102,13 +103,13 @@ class LinkBidder:
             last = _Round(costs, got, {j: Offer(*offer) for j, offer in offers.items()}, price)
         self._last = last
 
-    def bids(self) -> dict[str, tuple[tuple[Any, ...], ...]]:
+    def bids(self) -> dict[str, tuple[LinkBid, ...]]:
         """Return this agent's bids, grouped by recipient. Each bid goes to the agent that manages its link.
 
         A bid holds the link's name, the bid's cost, the amount that this agent can afford, the bid's weight
         in the price update, and this agent's amount in the previous round.
         """
-        said: dict[str, tuple[tuple[Any, ...], ...]] = {}
+        said: dict[str, tuple[LinkBid, ...]] = {}
         claim = self._last.claim if self._last is not None else 0.0
         for link, holder in self._links.items():
             cost = self._costs[link]
@@ -130,22 +131,22 @@ class LinkBidder:
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
 
-    def hear(self, said: Mapping[str, Any]) -> None:
+    def hear(self, said: Mapping[str, Sequence[NamedPriceReply]]) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids."""
         if not self._links:
             return
-        grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
+        grants = {reply[0]: reply[1:] for own in said.values() for reply in own if reply[0] in self._links}
         # This agent counts its allocation in jobs, and one job uses ``need`` units of a link. Convert each
         # link's prices and capacity from link units to jobs.
         for j, need in self._coefficients.items():
             price, paid, others, supply, fits = grants[j]
-            grants[j] = [
+            grants[j] = (
                 need * price,
                 need * paid,
                 others * raised(need, 1.0 - self._power),
                 supply / need,
                 fits,
-            ]
+            )
         if self._last is not None:
             self._close(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
         self._last = self._seen(grants)
@@ -157,7 +158,7 @@ class LinkBidder:
         else:
             self._costs, self._amount = split(prices), affordable(prices.values(), self._power)
 
-    def _seen(self, grants: Mapping[str, Any]) -> _Round:
+    def _seen(self, grants: Mapping[str, Grant]) -> _Round:
         got: dict[str, float | None] = {}
         offers = {}
         for j, cost in self._costs.items():

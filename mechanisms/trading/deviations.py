@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.deviations import DeviationModel
 from vicinal.mechanisms.trading.optimum import _demands, links_of, needs_of
 from vicinal.mechanisms.trading.post import Post
+from vicinal.mechanisms.trading.schema import trading_inputs, trading_results, trading_rules
 from vicinal.mechanisms.trading.strategies import Need, claimed
 
 if TYPE_CHECKING:
@@ -28,12 +29,12 @@ class TradingPostDeviations(DeviationModel):
         that only manages links always has the payoff 0.
         """
         links, needs = links_of(game.private), {i: own for i, own in needs_of(game).items() if own}
-        bids = {i: dict(results[i]["costs"]) for i in needs}
-        truth = Post(links, needs, game.rules["rho"], _demands(game))
+        bids = {i: dict(trading_results(results)[i]["costs"]) for i in needs}
+        truth = Post(links, needs, trading_rules(game)["rho"], _demands(game))
 
         def held(agent: str) -> Payoff:
             def payoff(strategy: Strategy, round_: int) -> float:
-                said = tuple(claimed(game.private[agent], strategy))
+                said = tuple(claimed(trading_inputs(game)[agent], strategy))
                 post = Post(links, {**needs, agent: said}, truth.rho, truth.coefficients)
                 return truth.utilities({**bids, agent: post.best(bids, agent).costs})[agent]
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.trading.optimum import links_of
+from vicinal.mechanisms.trading.schema import trading_inputs
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
@@ -23,7 +24,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
     At price q, a bandwidth x costs q x^(1 - rho), where rho is the exponent of the welfare function.
     """
     found = {}
-    for i, own in game.private.items():
+    for i, own in trading_inputs(game).items():
         for link in own["holds"]:
             rounds, values, agents = record.series(f"link_price.{link}")
             if rounds.size and i in agents:
@@ -43,7 +44,7 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
     """
     there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)
-    users = [i for i in there if game.private[i]["needs"]]
+    users = [i for i in there if trading_inputs(game)[i]["needs"]]
     if not rounds.size or not set(users) <= set(agents):
         return None
     amounts = amounts[:, [agents.index(i) for i in users]]
@@ -52,6 +53,6 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
     at = {j: k for k, j in enumerate(links)}
     uses = np.zeros((len(users), len(links)))
     for row, i in zip(uses, users, strict=True):
-        for j in game.private[i]["needs"].keys() & at:
-            row[at[j]] = game.private[i].get("coefficients", {}).get(j, 1.0)
+        for j in trading_inputs(game)[i]["needs"].keys() & at:
+            row[at[j]] = trading_inputs(game)[i].get("coefficients", {}).get(j, 1.0)
     return rounds[known], amounts[known] @ uses / np.array([*links.values()]), tuple(links)

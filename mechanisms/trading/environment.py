@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, cast
 
 import networkx as nx
 import numpy as np
@@ -17,6 +17,7 @@ from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.interface.section import Section
+from vicinal.mechanisms.trading.schema import BandwidthInput, trading_inputs, trading_results
 from vicinal.mechanisms.trading.sections import TradingMechanism
 from vicinal.topologies.generators import agent_ids
 from vicinal.topologies.graphs import build_graph
@@ -228,11 +229,13 @@ class Bandwidth(Environment):
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
         """Return, for each link, its total use by the agents in ``results`` and its capacity."""
-        supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
+        supplies = {j: supply for own in trading_inputs(game).values() for j, supply in own["holds"].items()}
         loads = dict.fromkeys(supplies, 0.0)
-        for i, result in results.items():
-            for j in game.private[i]["needs"]:
-                loads[j] += game.private[i].get("coefficients", {}).get(j, 1.0) * result["allocation"][0]
+        for i, result in trading_results(results).items():
+            for j in trading_inputs(game)[i]["needs"]:
+                loads[j] += (
+                    trading_inputs(game)[i].get("coefficients", {}).get(j, 1.0) * result["allocation"][0]
+                )
         return {j: (loads[j], supply) for j, supply in supplies.items()}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> dict[str, Any]:
@@ -272,7 +275,7 @@ class Bandwidth(Environment):
         held: dict[str, list[str]] = {}
         for j, holder in holders.items():
             held.setdefault(holder, []).append(j)
-        own: dict[str, PrivateInput] = {}
+        own: dict[str, BandwidthInput] = {}
         for i in graph:
             wanted = needs.get(i, ())
             reach = sorted(j for near in graph.successors(i) for j in held.get(near, ()) if j not in wanted)
@@ -291,7 +294,7 @@ class Bandwidth(Environment):
                 own[i]["known"] = {k: list(wanted) for k, wanted in needs.items() if k != i and wanted}
         if spec.environment.opening is not None:
             _open(own, [*needs], [*links], spec.environment.opening)
-        return own
+        return cast("dict[str, PrivateInput]", own)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return scenario sections that list all supplies and needs explicitly."""
@@ -327,15 +330,9 @@ class Bandwidth(Environment):
 
         Agents that need nothing, or cannot reach all their links, do not count.
         """
-        from vicinal.mechanisms.trading._dominant_shares import share_per_job
-        from vicinal.mechanisms.trading.judge import power_mean
-        from vicinal.mechanisms.trading.optimum import _demands, links_of
+        from vicinal.mechanisms.trading.optimum import allocation_welfare
 
-        rho, links, demands = game.rules.get("rho", -math.inf), links_of(game.private), _demands(game)
-        values = {i: float(amounts[i][0]) for i, demand in demands.items() if demand and i in amounts}
-        if rho == -math.inf and "coefficients" in game.rules:
-            values = {i: jobs * share_per_job(links, demands[i]) for i, jobs in values.items()}
-        return power_mean([*values.values()], rho) if values else 0.0
+        return allocation_welfare(game, amounts)
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading, the links that the agent needs and the links that it manages, for display."""
@@ -354,8 +351,10 @@ class Bandwidth(Environment):
         """
         from vicinal.interface.legend import Legend, Link
 
-        supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
-        roles = {i: f"holds {', '.join(own['holds'])}" for i, own in game.private.items() if own["holds"]}
+        supplies = {j: supply for own in trading_inputs(game).values() for j, supply in own["holds"].items()}
+        roles = {
+            i: f"holds {', '.join(own['holds'])}" for i, own in trading_inputs(game).items() if own["holds"]
+        }
         return Legend(links=[Link(j, supplies[j], {}) for j in sorted(supplies)], roles=roles)
 
 
@@ -395,7 +394,7 @@ def _check(graph: nx.DiGraph, needs: Needs, holders: Mapping[str, str], *, direc
                 raise Invalid(Problem("topology", got, "one between every agent and each link that it needs"))
 
 
-def _open(own: dict[str, PrivateInput], agents: list[str], links: list[str], seed: int) -> None:
+def _open(own: dict[str, BandwidthInput], agents: list[str], links: list[str], seed: int) -> None:
     """Add random opening bids exp(z), with z standard normal for each agent and link.
 
     Only z is stored. Bidders scale the bids to their budget, because the cost depends on the mechanism.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.mechanisms.trading.agent import TradingPostResult, measurements
 from vicinal.mechanisms.trading.bidder import LinkBidder
 from vicinal.mechanisms.trading.link import HostedLinks
+from vicinal.mechanisms.trading.schema import trading_rules
 from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
@@ -22,14 +23,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
 
 
-def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
+def trading_freely(part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
     """Return one agent's asynchronous trading post protocol. Only graph discovery and the stopping rule
     run in synchronous rounds.
 
     Convergence with stale bids is not proved. Agents stop once every bidder and link has passed its local
     test for at least two rounds of the stopping rule.
     """
-    monitor = ProgressMonitor(enabled="detect_stall" in part.rules)
+    monitor = ProgressMonitor(enabled="detect_stall" in trading_rules(part))
     plan = AsynchronousPlan(
         set_up=lambda: survey(part.agent),
         rule=lambda routes, state: monitor.watch(
@@ -51,7 +52,7 @@ def _bidding(
     that it manages.
     """
     bidder, links, me = LinkBidder(part), HostedLinks(part), part.agent
-    limit, ticks, quiet = part.rules["stopping"].get("max_rounds"), 0, False
+    limit, ticks, quiet = trading_rules(part)["stopping"].get("max_rounds"), 0, False
     priced = False
     measured: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
     if resume is not None:

@@ -16,8 +16,9 @@ from vicinal.interface.checks import (
     shown,
 )
 from vicinal.mechanisms.trading import drawn, optimum
-from vicinal.mechanisms.trading.environment import Bandwidth
+from vicinal.mechanisms.trading.optimum import power_mean
 from vicinal.mechanisms.trading.post import Post
+from vicinal.mechanisms.trading.schema import trading_results, trading_rules
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -57,7 +58,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         proved: whether the tolerance is guaranteed; false in asynchronous mode.
         declared_coefficients: present if the cost of a bid depends on a coefficient that its bidder declares.
     """
-    rules, results = run.game.rules, run.results
+    rules, results = trading_rules(run.game), trading_results(run.results)
     rho = float(rules["rho"])
     found: dict[str, Any] = {
         key: {} for key in ("allocation", "optimal_allocation", "bids", "prices", "used")
@@ -108,8 +109,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         **worst,
         "allocation_error": min(relative(off, *best.values()), ENDLESS),
         "free_links": sum(not q for q in found["prices"].values()),
-        "welfare": Bandwidth().welfare(run.game, {i: found["allocation"][i] for i in there}),
-        "optimal_welfare": Bandwidth().welfare(run.game, {i: [best[i]] for i in there}),
+        "welfare": optimum.allocation_welfare(run.game, {i: found["allocation"][i] for i in there}),
+        "optimal_welfare": optimum.allocation_welfare(run.game, {i: [best[i]] for i in there}),
         "tolerance": float(rules["stopping"]["tolerance"]),
         "proved": not run.free,
         **({"declared_coefficients": True} if rho and "coefficients" in rules else {}),
@@ -126,24 +127,6 @@ def _overshoot(run: FinishedRun) -> float:
     part = run.finished_components[0]
     loads = (drawn.loads(piece, run.game, part) for piece in run.record._scan(part.epoch))
     return max((float(found[1].max()) - 1.0 for found in loads if found and found[1].size), default=0.0)
-
-
-def power_mean(amounts: list[float], rho: float) -> float:
-    """Return the power mean of the agents' bandwidths u, (mean of u^rho)^(1/rho), without overflowing.
-
-    This is the geometric mean for rho = 0, and the minimum for rho = -inf.
-    """
-    low, high = min(amounts), max(amounts)
-    if low <= 0.0 and rho <= 0.0:
-        return 0.0
-    if rho == -math.inf:
-        return low
-    if rho == 0.0:
-        return math.exp(math.fsum(map(math.log, amounts)) / len(amounts))
-    scale = high if rho > 0 else low
-    if not scale:
-        return 0.0
-    return float(scale * (math.fsum((u / scale) ** rho for u in amounts) / len(amounts)) ** (1.0 / rho))
 
 
 def laws(found: Result) -> Iterator[Check]:
@@ -209,10 +192,3 @@ def _unproved(name: str, number: float, text: str, group: str) -> Check:
     return shown(
         name, number, f"{text}; no guarantee in asynchronous mode", value=f"{number:.1e}", group=group
     )
-
-
-def absent() -> Iterator[Check]:
-    """Yield a "not applicable" entry, with its reason, for each check that the trading post does not have."""
-    from vicinal.mechanisms.trading.mechanism import TradingPost
-
-    yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())

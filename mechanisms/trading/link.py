@@ -7,6 +7,14 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.trading.bids import pooled, raised
 from vicinal.mechanisms.trading.prices import FITS, WORTHLESS, BidderDemand, Curvature, Response
+from vicinal.mechanisms.trading.schema import (
+    BidTerms,
+    LinkBid,
+    NamedPriceReply,
+    TradingRules,
+    trading_input,
+    trading_rules,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -23,7 +31,7 @@ LIGHTEST = 1e-6
 LARGEST = 1e145
 
 
-def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
+def rule_of(contract: TradingRules, supply: float) -> Rule:
     """Build a link's price update rule, as selected by the setting ``mechanism.response``."""
     power, response = 1.0 - contract["rho"], contract["response"]
     if response in ("auto", "curvature", "momentum"):
@@ -45,12 +53,12 @@ class LinkMarket:
         settled: whether that round passed this link's convergence test.
     """
 
-    def __init__(self, contract: Mapping[str, Any], supply: float, *, lasting: bool = False) -> None:
+    def __init__(self, contract: TradingRules, supply: float, *, lasting: bool = False) -> None:
         self._lasting = lasting
         self._supply, self._power, self._rho = supply, 1.0 - contract["rho"], contract["rho"]
         self._tolerance = 0.5 * contract["stopping"]["tolerance"]
         self._rule = rule_of(contract, supply)
-        self._bids: Mapping[str, Sequence[Any]] = {}
+        self._bids: Mapping[str, BidTerms] = {}
         self._price, self._paid, self._rest, self._fits = math.nan, 0.0, 0.0, True
         self.was, self.settled = 0.0, False
         self._automatic = contract["response"] == "auto"
@@ -65,7 +73,7 @@ class LinkMarket:
             self._rule = Curvature(self._supply, self._power, momentum=False)
 
     @property
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """The mutable state as plain values, for saving and restoring snapshots."""
         known = self._price, self._paid, self._rest, self._fits, self.was, self.settled
         return self._bids, known, self._rule.memory
@@ -75,7 +83,7 @@ class LinkMarket:
         self._bids, known, self._rule.memory = state
         self._price, self._paid, self._rest, self._fits, self.was, self.settled = known
 
-    def accepts(self, bid: Sequence[Any]) -> bool:
+    def accepts(self, bid: BidTerms) -> bool:
         """Return whether a bid costs at most the bidder's budget and claims at most this link's capacity."""
         cost, *rest = bid
         if not (cost is None or (type(cost) is float and 0.0 <= cost <= 1.0 + BUDGET)):
@@ -97,7 +105,7 @@ class LinkMarket:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
-    def hear(self, bids: Mapping[str, Sequence[Any]]) -> None:
+    def hear(self, bids: Mapping[str, BidTerms]) -> None:
         """Update the link's price from one round's bids, and test whether the previous round had converged.
         The test lags by a round because bidders report what they received with their next bid.
 
@@ -131,7 +139,7 @@ class LinkMarket:
                 least = min(raised(one.amount, -self._power) / one.factor for one in wanted)
                 self._price = max(self._price, WORTHLESS * least)
 
-    def _read(self, bid: Sequence[Any]) -> BidderDemand:
+    def _read(self, bid: BidTerms) -> BidderDemand:
         """Parse a bid into a ``BidderDemand``. The bid counts demand in the bidder's jobs, so convert it to
         units of this link's capacity.
         """
@@ -170,23 +178,23 @@ class LinkMarket:
         self.settled = self._fits and (used or not dear) and worthy
 
 
-def _coefficient(bid: Sequence[Any]) -> float:
+def _coefficient(bid: BidTerms) -> float:
     """Return how many units of the link the bidder needs per job, its unit of work."""
-    return float(bid[4]) if len(bid) > 4 else 1.0
+    return float(bid[-1]) if len(bid) > 4 else 1.0
 
 
 class HostedLinks:
     """The links for which one agent collects bids and sets prices. Most agents manage no links."""
 
     def __init__(self, part: AgentConfig) -> None:
-        self._me, self._fields = part.agent, 6 if "coefficients" in part.rules else 5
+        self._me, self._fields = part.agent, 6 if "coefficients" in trading_rules(part) else 5
         self._links = {
-            name: LinkMarket(part.rules, supply, lasting=part.free)
-            for name, supply in part.private["holds"].items()
+            name: LinkMarket(trading_rules(part), supply, lasting=part.free)
+            for name, supply in trading_input(part)["holds"].items()
         }
 
     @property
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """The mutable state of all links that this agent manages, for saving and restoring snapshots."""
         return tuple(link.state for link in self._links.values())
 
@@ -202,7 +210,7 @@ class HostedLinks:
         for link in self._links.values():
             link._fall_back()
 
-    def accepts(self, told: Any, src: str) -> bool:
+    def accepts(self, told: object, src: str) -> bool:
         """Return whether a direct message contains only valid bids on links that this agent manages."""
         return type(told) is tuple and all(
             type(bid) is tuple
@@ -213,17 +221,17 @@ class HostedLinks:
             for bid in told
         )
 
-    def hear(self, told: Mapping[str, Any], own: Any) -> None:
+    def hear(self, told: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
         """Deliver the neighbours' and this agent's bids to the links, in order of bidder id."""
-        bids: dict[str, dict[str, Any]] = {name: {} for name in self._links}
+        bids: dict[str, dict[str, BidTerms]] = {name: {} for name in self._links}
         for src, every in sorted({**told, self._me: own}.items()):
-            for name, *bid in every:
-                bids[name][src] = bid
+            for bid in every:
+                bids[bid[0]][src] = bid[1:]
         for name, link in self._links.items():
             link.hear(bids[name])
 
     @property
-    def grants(self) -> tuple[Any, ...]:
+    def grants(self) -> tuple[NamedPriceReply, ...]:
         """The price replies of all links that this agent manages, which it broadcasts to its neighbours."""
         return tuple((name, *link.grant) for name, link in self._links.items())
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES
+from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
@@ -195,3 +195,8 @@ def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
         distance="error of amounts (relative)",
         share=True,
     )
+
+
+def absent() -> Iterator[Check]:
+    """Yield a "not applicable" entry, with its reason, for each check that the trading post does not have."""
+    yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())

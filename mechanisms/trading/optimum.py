@@ -14,14 +14,15 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.trading._dominant_shares import allocate
+from vicinal.mechanisms.trading._dominant_shares import allocate, share_per_job
+from vicinal.mechanisms.trading.schema import trading_inputs
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from numpy.typing import NDArray
 
-    from vicinal.interface.game import Game, PrivateInput
+    from vicinal.interface.game import Amounts, Game, PrivateInput
 
     Vector = NDArray[np.float64]
     Index = NDArray[np.int64]
@@ -43,7 +44,7 @@ def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
         i: tuple(own["needs"])
         if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
         else ()
-        for i, own in sorted(game.private.items())
+        for i, own in sorted(trading_inputs(game).items())
         if own["needs"] or "idle" in own
     }
 
@@ -53,7 +54,7 @@ def _demands(game: Game) -> dict[str, dict[str, float]]:
     those returned by ``needs_of``.
     """
     return {
-        i: {j: game.private[i].get("coefficients", {}).get(j, 1.0) for j in links}
+        i: {j: trading_inputs(game)[i].get("coefficients", {}).get(j, 1.0) for j in links}
         for i, links in needs_of(game).items()
     }
 
@@ -74,6 +75,33 @@ def best(game: Game, rho: float) -> dict[str, float]:
         return {i: least if own else 0.0 for i, own in needs.items()}
     amounts, _ = solve(served, links, rho, _demands(game))
     return {i: amounts.get(i, 0.0) for i in needs}
+
+
+def allocation_welfare(game: Game, amounts: Amounts) -> float:
+    """Return the welfare of an allocation, which is the objective that the optimum maximises."""
+    rho, links, demands = game.rules.get("rho", -math.inf), links_of(game.private), _demands(game)
+    values = {i: float(amounts[i][0]) for i, demand in demands.items() if demand and i in amounts}
+    if rho == -math.inf and "coefficients" in game.rules:
+        values = {i: jobs * share_per_job(links, demands[i]) for i, jobs in values.items()}
+    return power_mean([*values.values()], rho) if values else 0.0
+
+
+def power_mean(amounts: list[float], rho: float) -> float:
+    """Return the power mean of the agents' bandwidths u, (mean of u^rho)^(1/rho), without overflowing.
+
+    This is the geometric mean for rho = 0, and the minimum for rho = -inf.
+    """
+    low, high = min(amounts), max(amounts)
+    if low <= 0.0 and rho <= 0.0:
+        return 0.0
+    if rho == -math.inf:
+        return low
+    if rho == 0.0:
+        return math.exp(math.fsum(map(math.log, amounts)) / len(amounts))
+    scale = high if rho > 0 else low
+    if not scale:
+        return 0.0
+    return float(scale * (math.fsum((u / scale) ** rho for u in amounts) / len(amounts)) ** (1.0 / rho))
 
 
 def solve(

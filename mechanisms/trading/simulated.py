@@ -4,7 +4,7 @@ links managed by itself and its neighbours.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.game import Workload
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput, Rules
 
 
-def workload(rules: Mapping[str, Any], **choices: tuple[Any, ...]) -> Workload:
+def workload(rules: Mapping[str, object], **choices: tuple[object, ...]) -> Workload:
     """Build a simulation workload for a mechanism on the ``bandwidth`` environment.
 
     Args:

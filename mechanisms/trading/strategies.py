@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 from vicinal.interface.strategies import Strategy
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from vicinal.mechanisms.trading.schema import BandwidthInput
+
+    pass
 
 
 class Need(Strategy):
@@ -23,7 +27,7 @@ class Need(Strategy):
         if size != int(size):
             raise ValueError(f"size {size:g}: expected a whole number of links")
 
-    def needs(self, own: Mapping[str, Any]) -> dict[str, str]:
+    def needs(self, own: BandwidthInput) -> dict[str, str]:
         """Return the links that the agent claims to need, each mapped to the agent that manages it."""
         truth, others, size = dict(own["needs"]), dict(own.get("reach", {})), int(self.size)
         if size < 0:
@@ -31,6 +35,7 @@ class Need(Strategy):
         return truth | dict(sorted(others.items())[:size])
 
 
-def claimed(own: Mapping[str, Any], strategy: Strategy | None) -> dict[str, str]:
+def claimed(own: Mapping[str, object], strategy: Strategy | None) -> dict[str, str]:
     """Return the links that an agent claims, which are its true needs unless the strategy is ``Need``."""
-    return strategy.needs(own) if isinstance(strategy, Need) else dict(own["needs"])
+    typed = cast("BandwidthInput", own)  # max-min sharing also calls this, with its own type of input
+    return strategy.needs(typed) if isinstance(strategy, Need) else dict(typed["needs"])

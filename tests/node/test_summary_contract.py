@@ -15,15 +15,10 @@ from hypothesis import strategies as st
 from tests.node.instances import hears, named, random_graph
 from tests.node.summary import Literal, Message, spanning_tree
 from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
-from vicinal.mechanisms.summary import (
-    AnchoredContract,
-    AnchoredPublicContract,
-    EchoContract,
-    contribution,
-    terms,
-)
+from vicinal.mechanisms.summary.contracts import AnchoredContract, AnchoredPublicContract, EchoContract
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.variants import most_capped
+from vicinal.mechanisms.summary.weights import contribution, terms
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import LogCosh, Quadratic, QuadraticForm

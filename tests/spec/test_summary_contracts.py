@@ -12,15 +12,9 @@ from tests.spec import contracts, game
 from tests.spec.literal_summary import AnchoredPrivate, Summary, Weighted
 from tests.spec.model import Quadratics, Tree, binary_tree, random_tree, rotated, thesis
 from tests.spec.test_summary import VARIANTS, C, limit, log_cosh, make, norm_weights, ranges, solution
-from vicinal.mechanisms.summary import (
-    AnchoredContract,
-    AnchoredPublicContract,
-    EchoContract,
-    contribution,
-    terms,
-)
+from vicinal.mechanisms.summary.contracts import AnchoredContract, AnchoredPublicContract, EchoContract
 from vicinal.mechanisms.summary.place import roles
-from vicinal.mechanisms.summary.weights import most_capped
+from vicinal.mechanisms.summary.weights import contribution, most_capped, terms
 from vicinal.mechanisms.testing import Common, Contraction, Shares, check_mechanism
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import lockstep

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.game.play import Answer, Answering
     from vicinal.mechanisms.goods.precheck import ContractionEstimate
-    from vicinal.mechanisms.summary import SummaryParameters
+    from vicinal.mechanisms.summary.weights import SummaryParameters
     from vicinal.runner.commands.deviate.play import ExperimentSetup, Value
     from vicinal.runner.judge.facts import RunReports
     from vicinal.runner.judge.recorded_run import RecordedRun
@@ -150,7 +150,7 @@ def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dic
 
     rules.check(spec)
     graph, directed = rules.graph_of(spec, folder)
-    return graph, directed, rules.told(spec, graph, folder)
+    return graph, directed, {i: dict(own) for i, own in rules.told(spec, graph, folder).items()}
 
 
 def locate_network(loc: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], Any]:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 Numbers = tuple[float, ...]
-Packed = tuple[Any, ...]
+Packed = tuple[object, ...]
 
 # Maximum length of a constraint's name: a link id, or a group id followed by a number.
 LONGEST = 80
@@ -25,7 +25,7 @@ def agreement(
     values: Numbers,
     own: Mapping[str, Packed],
     rounds: int,
-    summary: Callable[[str, Any], bool],
+    summary: Callable[[str, object], bool],
 ) -> Generator[Say, Heard, tuple[Numbers, dict[str, Packed]]]:
     """Flood the inputs of a Newton price update to all agents. Return the element-wise minimum of all agents'
     ``values``, and a summary of each link's prices and demands.

@@ -5,7 +5,7 @@ The linear mechanism uses this to flood quotes within groups while it computes s
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.mechanisms.network.agent.tables import nothing
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
@@ -13,10 +13,13 @@ from vicinal.node.protocol import Accepts, AgentId, Heard, Say
 if TYPE_CHECKING:
     from collections.abc import Generator
 
+_First = TypeVar("_First")
+_Second = TypeVar("_Second")
+
 
 def beside(
-    one: Generator[Say, Heard, Any], other: Generator[Say, Heard, Any], kind: str
-) -> Generator[Say, Heard, tuple[Any, Any]]:
+    one: Generator[Say, Heard, _First], other: Generator[Say, Heard, _Second], kind: str
+) -> Generator[Say, Heard, tuple[_First, _Second]]:
     """Run two communication protocols (exchanges) in the same rounds, and return both results.
 
     Each direct message is a pair with one element per exchange, or None where an exchange sends nothing. The
@@ -42,7 +45,7 @@ class _Half:
     once the protocol has finished.
     """
 
-    def __init__(self, exchange: Generator[Say, Heard, Any]) -> None:
+    def __init__(self, exchange: Generator[Say, Heard, object]) -> None:
         self._exchange = exchange
         self.say: Say | None = None
         self.result: Any = None
@@ -59,11 +62,11 @@ class _Half:
         if self.say is not None:
             self._go(heard)
 
-    def to(self, neighbour: AgentId) -> Any:
+    def to(self, neighbour: AgentId) -> object:
         """Return the wrapped protocol's message for one neighbour, or None if there is no message."""
         return None if self.say is None else self.say.to.get(neighbour)
 
-    def accepts(self, told: Any, src: AgentId) -> bool:
+    def accepts(self, told: object, src: AgentId) -> bool:
         """Return whether the wrapped protocol accepts a direct message from the neighbour ``src``."""
         if told is None or self.say is None:
             return told is None
@@ -71,7 +74,7 @@ class _Half:
 
 
 def _accepts(both: tuple[_Half, _Half]) -> Accepts:
-    def accepts(told: Any, src: AgentId) -> bool:
+    def accepts(told: object, src: AgentId) -> bool:
         return (
             type(told) is tuple
             and len(told) == 2

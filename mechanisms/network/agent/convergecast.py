@@ -59,7 +59,7 @@ def plant(
         towards: for each channel, the distance to its first member and the next hop towards that member.
     """
 
-    def accepts(told: Any, src: AgentId) -> bool:
+    def accepts(told: object, src: AgentId) -> bool:
         return type(told) is tuple and all(
             type(name) is str and name in channels and channels[name].carries(src) for name in told
         )

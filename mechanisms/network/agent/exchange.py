@@ -5,7 +5,7 @@ how many rounds such an exchange needs.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from vicinal.mechanisms.network.agent.beside import beside
 from vicinal.mechanisms.network.agent.convergecast import Branch, plant, sums_on_trees
@@ -29,6 +29,10 @@ ABSENT = 2.0
 # instead of flooding them. Flooding is at least as fast in rounds, but its work grows with the square of the
 # number of members.
 _MOST_FLOODED = 32
+
+_Result = TypeVar("_Result")
+# An ``ExchangePlan`` in a snapshot: its reach, the agent's position in the tree of each link, and its height.
+PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
 
 
 class Unreachable(Exception):
@@ -74,16 +78,18 @@ class ExchangePlan:
         """The number of rounds that the users of a link need to share their demands and prices once."""
         return max(2 * self.height, self.reach)
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> PackedPlan:
         """Return the plan as plain values for a snapshot."""
         trees = tuple((name, b.hops, b.parent, b.children) for name, b in self.branches.items())
         return (self.reach, trees, self.height)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> ExchangePlan:
+    def unpack(cls, values: PackedPlan) -> ExchangePlan:
         """Rebuild an exchange plan from the plain values that ``pack`` returned."""
         reach, trees, height = values
-        return cls(reach, {name: Branch(*rest) for name, *rest in trees}, height)
+        return cls(
+            reach, {name: Branch(hops, parent, children) for name, hops, parent, children in trees}, height
+        )
 
 
 def measure(
@@ -225,7 +231,7 @@ def _tables(own: LocalProblem) -> tuple[str, ...]:
     return tuple(name for name in contract.channels if name not in contract.summed)
 
 
-def onwards(exchanging: Generator[Say, Heard, Any], heard: Heard) -> Generator[Say, Heard, Any]:
+def onwards(exchanging: Generator[Say, Heard, _Result], heard: Heard) -> Generator[Say, Heard, _Result]:
     """Run the remaining rounds of a protocol and return its result. The caller has already run the first
     round, and ``heard`` holds the messages received in it.
     """
@@ -233,5 +239,5 @@ def onwards(exchanging: Generator[Say, Heard, Any], heard: Heard) -> Generator[S
         try:
             say = exchanging.send(heard)
         except StopIteration as stop:
-            return stop.value
+            return cast("_Result", stop.value)
         heard = yield say

@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.agent.restriction import among
 from vicinal.mechanisms.network.agent.tables import GROUP_QUOTED, GROUP_WIDTH, QUOTED, Channel, width_of
@@ -21,6 +21,15 @@ from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import _Indifferent, _Isoelastic, build
 from vicinal.mechanisms.network.prices.row_price import Dynamics
+from vicinal.mechanisms.network.schema import (
+    CapacityParameters,
+    GroupParameters,
+    NetworkInput,
+    NetworkRules,
+    capacity_constraints,
+    network_input,
+    network_rules,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -52,7 +61,7 @@ class LocalProblem:
 
 
 def contract_of(
-    agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]
+    agent: str, rules: NetworkRules, own: NetworkInput
 ) -> UnicastContract | MulticastContract | LinearContract:
     """Build one agent's allocation and tax rule from the run's public rules and the agent's private input.
 
@@ -121,7 +130,7 @@ def contract_of(
     return MulticastContract(agent, valuation, links, strong=strong, eta=eta, xi=rules["xi"], zeta=zeta)
 
 
-def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
+def dynamics_of(rules: NetworkRules) -> Dynamics:
     """Return the price update rule and its parameters, as configured in ``rules["dynamics"]``.
 
     The key ``moves`` is not used here.
@@ -141,7 +150,7 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
     Raises:
         ValueError: see ``contract_of``.
     """
-    rules, own = part.rules, part.private
+    rules, own = network_rules(part), network_input(part)
     if present is not None:
         own = among(part.agent, rules, own, present)
     contract = contract_of(part.agent, rules, own)
@@ -150,6 +159,7 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
     widths: dict[str, int] = {}
     prints: dict[str, float] = {}
     newton = rules["dynamics"]["rule"] == "newton"
+    facts: CapacityParameters | GroupParameters | None
     for name in contract.channels:
         widths[name] = width_of(rules["mechanism"], rules["dynamics"]["rule"])
         if isinstance(contract, LinearContract):
@@ -162,12 +172,12 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
             members, facts = contract.links[name].members, own["links"][name]
         channels[name] = Channel(name, members, relays.get(name, ()))
         prints[name] = fingerprint({"facts": facts, "relays": relays.get(name, ())})
-    for name, facts in own["forwards"].items():
-        channels[name] = Channel(name, tuple(sorted(facts["members"])), tuple(sorted(facts["relays"])))
-        widths[name] = facts["width"]
-    told = own["rows"] if isinstance(contract, LinearContract) else own["links"]
-    if isinstance(contract, LinearContract) and contract.group is not None:
-        told = {**told, contract.group.name: own["group"]}
+    for name, relayed in own["forwards"].items():
+        channels[name] = Channel(name, tuple(sorted(relayed["members"])), tuple(sorted(relayed["relays"])))
+        widths[name] = relayed["width"]
+    told: Mapping[str, CapacityParameters | GroupParameters] = capacity_constraints(own)
+    if (group := own.get("group")) is not None:
+        told = {**told, group["name"]: group}
     routes = {name: facts["routes"] for name, facts in told.items() if "routes" in facts}
     quoted = dict.fromkeys(channels, QUOTED[rules["mechanism"]])
     if isinstance(contract, LinearContract) and contract.group is not None:
@@ -176,7 +186,7 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
     return LocalProblem(contract, ordered, widths, quoted, prints, routes or None)
 
 
-def fingerprint(facts: Any) -> float:
+def fingerprint(facts: object) -> float:
     """Return a 48-bit hash of JSON-serialisable data. The hash is a float, so that agents can send it in the
     same way as demands and prices.
     """

@@ -29,6 +29,7 @@ from vicinal.mechanisms.network.contracts.multicast import Q1, MulticastContract
 from vicinal.mechanisms.network.prices.fallback import Fallback
 from vicinal.mechanisms.network.prices.row_price import NOISE
 from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network.schema import network_rules
 from vicinal.node.consensus.extremes import maximum, minimum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
@@ -143,7 +144,7 @@ def network(
         TooFew: at every agent in the same round, if departures have made the problem invalid.
         Contradiction: if the members of a link have different settings for it.
     """
-    rules = part.rules
+    rules = network_rules(part)
     stopping = rules["stopping"]
     by_proof = stopping["rule"] == "proof"
     rule = dynamics_of(rules)

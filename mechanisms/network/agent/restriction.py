@@ -8,17 +8,27 @@ dropped if that user's other links already keep it below the capacity. The contr
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeVar
 
 from vicinal.mechanisms.network.agent.tables import width_of
+from vicinal.mechanisms.network.schema import (
+    ConstraintParameters,
+    GroupParameters,
+    LinkParameters,
+    NetworkInput,
+    NetworkRules,
+    RelayedLink,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-Facts = dict[str, Any]
+_Value = TypeVar("_Value")
+_Routed = TypeVar("_Routed", LinkParameters, ConstraintParameters, GroupParameters)
+_Constraint = TypeVar("_Constraint", LinkParameters, ConstraintParameters)
 
 
-def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present: Collection[str]) -> Facts:
+def among(agent: str, rules: NetworkRules, own: NetworkInput, present: Collection[str]) -> NetworkInput:
     """Return the agent's private input, restricted to the agents in ``present``.
 
     Args:
@@ -28,17 +38,18 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
         present: the ids of all participants.
     """
     there = frozenset(present)
-    kept = dict(own)
+    kept = own.copy()
     if "rows" in own:
         restricted = {name: _row(facts, there) for name, facts in own["rows"].items()}
         rows = {name: row for name, row in restricted.items() if agent in row["floors"]}
         group = own["group"]
         if group is not None:
-            group = {**_routes(group, there), "members": _those(group["members"], there)}
+            group = _routes(group, there)
+            group["members"] = _those(group["members"], there)
         kept["group"] = group if group is not None and len(group["members"]) > 1 else None
         grouped = kept["group"] is not None
         kept["rows"] = rows if grouped else _without_idle(agent, rules, rows, own["ceiling"], own["rows"])
-        channels: Collection[str] = {*kept["rows"], *([kept["group"]["name"]] if grouped else [])}
+        channels: Collection[str] = {*kept["rows"], *([kept["group"]["name"]] if kept["group"] else [])}
     else:
         links = {name: _link(facts, there) for name, facts in own["links"].items()}
         kept["links"] = _without_idle(agent, rules, links, None, own["links"])
@@ -68,22 +79,22 @@ def _those(ids: Collection[str], there: Collection[str]) -> list[str]:
     return [i for i in ids if i in there]
 
 
-def _of(values: Mapping[str, Any], there: Collection[str]) -> dict[str, Any]:
+def _of(values: Mapping[str, _Value], there: Collection[str]) -> dict[str, _Value]:
     return {i: value for i, value in values.items() if i in there}
 
 
-def _routes(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
-    return {**facts, "routes": _of(facts["routes"], there)} if "routes" in facts else dict(facts)
+def _routes(facts: _Routed, there: Collection[str]) -> _Routed:
+    return {**facts, "routes": _of(facts["routes"], there)} if "routes" in facts else facts.copy()
 
 
-def _link(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
-    kept = {**_routes(facts, there), "coefficients": _of(facts["coefficients"], there)}
+def _link(facts: LinkParameters, there: Collection[str]) -> LinkParameters:
+    kept: LinkParameters = {**_routes(facts, there), "coefficients": _of(facts["coefficients"], there)}
     if "groups" in facts:
         kept["groups"] = _of(facts["groups"], there)
     return kept
 
 
-def _row(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
+def _row(facts: ConstraintParameters, there: Collection[str]) -> ConstraintParameters:
     coefficients = _of(facts["coefficients"], there)
     groups, carriers = _carriers(coefficients, facts["groups"], there)
     return {
@@ -94,12 +105,16 @@ def _row(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
     }
 
 
-def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
+def _forward(facts: RelayedLink, there: Collection[str]) -> RelayedLink:
     """Remove absent agents from the description of a link whose messages this agent only forwards.
 
     The relay must derive the same member list as the members do, because the first member is the tree's root.
     """
-    kept = {**facts, "relays": _those(facts["relays"], there), "members": _those(facts["members"], there)}
+    kept: RelayedLink = {
+        **facts,
+        "relays": _those(facts["relays"], there),
+        "members": _those(facts["members"], there),
+    }
     if "users" in facts:
         kept["users"] = _those(facts["users"], there)
         kept["groups"], carriers = _carriers(kept["users"], facts["groups"], there)
@@ -125,11 +140,11 @@ def _carriers(
 
 def _without_idle(
     agent: str,
-    rules: Mapping[str, Any],
-    links: Mapping[str, Facts],
+    rules: NetworkRules,
+    links: Mapping[str, _Constraint],
     ceiling: float | None,
-    before: Mapping[str, Facts],
-) -> dict[str, Facts]:
+    before: Mapping[str, _Constraint],
+) -> dict[str, _Constraint]:
     """Drop redundant links. A link is redundant if this agent is its only remaining user, and the agent's
     other constraints already keep the link from being overloaded.
 

@@ -74,7 +74,7 @@ def measured(
     return rows
 
 
-def packed_step(played: CompletedStep | None) -> tuple[Any, ...] | None:
+def packed_step(played: CompletedStep | None) -> tuple[object, ...] | None:
     """Return an iteration's outcome as plain values for a snapshot."""
     if played is None:
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.mechanisms.network.contracts._scales import ScaledContract
 from vicinal.mechanisms.network.contracts.contract import FREE
@@ -149,7 +149,7 @@ class LinkContract(ScaledContract):
         """Return the factor r that scales all demands, without the safety margin for rounding."""
         return least if least < FREE else 0.0
 
-    def unsettled(self, tables: Any, factor: float) -> float:
+    def unsettled(self, tables: object, factor: float) -> float:
         """Return the fraction of the agent's payments that would not be refunded. The fraction is always
         0, because the final unicast and multicast taxes sum to zero whatever the demands are.
         """

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from vicinal.mechanisms.network.schema import ValuationParameters
+
+    pass
 
 
 class Valuation(Protocol):
@@ -315,7 +317,7 @@ FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
 }
 
 
-def build(spec: Mapping[str, Any]) -> Valuation:
+def build(spec: ValuationParameters) -> Valuation:
     """Build a valuation from its description in an agent's private input.
 
     Args:
@@ -327,7 +329,7 @@ def build(spec: Mapping[str, Any]) -> Valuation:
     if family not in FAMILIES:
         raise ValueError(f"unknown utility {family!r}; expected one of {', '.join(FAMILIES)}")
     kind, keys = FAMILIES[family]
-    given = {key: value for key, value in spec.items() if key != "family"}
+    given = cast("dict[str, float]", {key: value for key, value in spec.items() if key != "family"})
     if set(given) != set(keys):
         raise ValueError(
             f"utility {family!r} with {', '.join(sorted(given)) or 'nothing'}; expected {', '.join(keys)}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import networkx as nx
 
@@ -18,6 +18,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
+    from vicinal.mechanisms.network.schema import (
+        ConstraintParameters,
+        GroupParameters,
+        LinkParameters,
+        NetworkInput,
+        RelayedLink,
+        ResolvedLink,
+        ValuationParameters,
+    )
 
 # With the mechanism's published default settings, each agent must demand at least a small amount. All these
 # minimum demands together use at most this fraction of any link's capacity.
@@ -37,7 +46,7 @@ class LinkNetwork:
         labels: a text naming each flow's source and destination.
     """
 
-    links: dict[str, dict[str, Any]]
+    links: dict[str, ResolvedLink]
     groups: dict[str, tuple[str, ...]]
     agents: tuple[str, ...]
     notes: tuple[str, ...] = ()
@@ -66,7 +75,7 @@ def resolve(
             "has only one of backbone and flows",
             "both, or explicit links in environment.links",
         )
-    links: dict[str, dict[str, Any]] = {}
+    links: dict[str, ResolvedLink] = {}
     for name, section in sorted(environment.links.items()):
         if twice := sorted(set(section.agents) & set(section.coefficients)):
             raise invalid(
@@ -132,9 +141,9 @@ def resolve(
 
 def _flows(
     graph: nx.Graph, environment: NetworkEnvironment
-) -> tuple[dict[str, dict[str, Any]], dict[str, set[str]]]:
+) -> tuple[dict[str, ResolvedLink], dict[str, set[str]]]:
     directed = graph.is_directed()
-    links: dict[str, dict[str, Any]] = {}
+    links: dict[str, ResolvedLink] = {}
     edges: dict[str, tuple[str, str]] = {}
     groups: dict[str, set[str]] = {}
     sources: dict[str, str] = {}
@@ -172,8 +181,8 @@ def _once(key: str, agents: Sequence[str]) -> None:
 
 
 def _without_idle(
-    links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str], corners: bool
-) -> dict[str, dict[str, Any]]:
+    links: dict[str, ResolvedLink], mechanism: str, grouped: Collection[str], corners: bool
+) -> dict[str, ResolvedLink]:
     """Drop redundant links. A link is redundant if it has one user and that user's other links already
     prevent an overload.
 
@@ -187,14 +196,14 @@ def _without_idle(
         # Drop no links in multicast. There the mechanism requires a minimum number of multicast groups per
         # link, not of users, and ``LinkConstraint`` checks that later.
         return links
-    kept: dict[str, dict[str, Any]] = {}
-    single: dict[str, dict[str, Any]] = {}
+    kept: dict[str, ResolvedLink] = {}
+    single: dict[str, ResolvedLink] = {}
     for name, link in links.items():
         # Only a link with a single user may be dropped, and not if that user shares a public good or has a
         # negative coefficient. Such a link is validated later, when the agent's tax rule is built.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
-    binding: dict[str, dict[str, Any]] = {}
+    binding: dict[str, ResolvedLink] = {}
     for name, link in single.items():
         ((agent, a),) = link["coefficients"].items()
         most = min(
@@ -217,7 +226,7 @@ def _without_idle(
     return kept | binding
 
 
-def _plain(link: Mapping[str, Any], grouped: Collection[str]) -> bool:
+def _plain(link: ResolvedLink, grouped: Collection[str]) -> bool:
     """Return whether every user of the link has a positive coefficient and shares no public good with a
     group.
     """
@@ -307,8 +316,8 @@ def told(
     network: LinkNetwork,
     environment: NetworkEnvironment,
     mechanism: NetworkMechanism,
-    valuations: Mapping[str, dict[str, Any]],
-) -> dict[str, dict[str, Any]]:
+    valuations: Mapping[str, ValuationParameters],
+) -> dict[str, NetworkInput]:
     """Return each agent's private input, in the format described in ``agent.facts.contract_of``."""
     linear = mechanism.name == "linear"
     members_of = {name: _members(network, mechanism.name, name) for name in network.links}
@@ -319,7 +328,7 @@ def told(
         for i, a in link["coefficients"].items():
             routes.setdefault(i, {})[name] = a
     for name, link in network.links.items():
-        public = {"capacity": link["capacity"], "coefficients": link["coefficients"]}
+        public: dict[str, Any] = {"capacity": link["capacity"], "coefficients": link["coefficients"]}
         if mechanism.name == "multicast":
             # An agent that is in no multicast group counts as a group of one.
             public["groups"] = {i: group_of.get(i, i) for i in link["coefficients"]}
@@ -335,11 +344,11 @@ def told(
                 for k, members in network.groups.items()
                 if set(members) & set(members_of[name])
             }
-    found: dict[str, dict[str, Any]] = {}
+    found: dict[str, NetworkInput] = {}
     for agent in network.agents:
         own = {name: public for name, public in facts.items() if agent in members_of[name]}
         relays = {name: network.links[name]["relays"] for name in own}
-        forwards: dict[str, dict[str, Any]] = {}
+        forwards: dict[str, RelayedLink] = {}
         for name, link in network.links.items():
             if agent not in link["relays"] or name in own:
                 continue
@@ -353,24 +362,25 @@ def told(
             if linear:
                 forwards[name]["users"] = list(link["coefficients"])
                 forwards[name]["groups"] = facts[name]["groups"]
-        mine: dict[str, Any] = {
+        mine: NetworkInput = {
             "family": "network",
-            "valuation": dict(valuations[agent]),
+            "valuation": valuations[agent].copy(),
             "relays": relays,
             "forwards": forwards,
         }
         if linear:
             group = group_of.get(agent)
-            mine["rows"] = own
+            mine["rows"] = cast("dict[str, ConstraintParameters]", own)
             mine["group"] = None
             if group is not None:
                 members = list(network.groups[group])
-                mine["group"] = {"name": group, "members": members}
+                shared: GroupParameters = {"name": group, "members": members}
+                mine["group"] = shared
                 if mechanism.prices == "newton":
-                    mine["group"]["routes"] = {i: routes.get(i, {}) for i in members}
+                    shared["routes"] = {i: routes.get(i, {}) for i in members}
             mine["floor"], mine["ceiling"] = floor, environment.ceilings.get(agent)
         else:
-            mine["links"] = own
+            mine["links"] = cast("dict[str, LinkParameters]", own)
         found[agent] = mine
     return found
 

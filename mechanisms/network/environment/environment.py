@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import invalid
 from vicinal.mechanisms.network.environment import rules as scenario
 from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
+from vicinal.mechanisms.network.schema import (
+    CapacityParameters,
+    NetworkInput,
+    capacity_constraints,
+    network_inputs,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -48,7 +54,7 @@ class SharedLinks(Environment):
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's private input: its utility function and the links that it uses."""
-        return scenario.told(spec, graph, folder)
+        return cast("dict[str, PrivateInput]", scenario.told(spec, graph, folder))
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return the scenario sections with all links and utilities listed explicitly."""
@@ -58,7 +64,7 @@ class SharedLinks(Environment):
             mechanism = scenario._ABSOLUTE | {"exchange": "flood"} | mechanism
         return {
             "mechanism": mechanism,
-            "environment": scenario.resolved_environment(dict(own)),
+            "environment": scenario.resolved_environment(cast("Mapping[str, NetworkInput]", own)),
             "stopping": {**stopping, "rule": scenario.rule(spec)},
         }
 
@@ -86,9 +92,9 @@ class SharedLinks(Environment):
         """Return the links (or linear constraints) with their capacities and users, for display."""
         from vicinal.interface.legend import Legend, Link, ends_of
 
-        told: dict[str, Any] = {}
-        for own in game.private.values():
-            told.update(own["rows"] if "rows" in own else own["links"])
+        told: dict[str, CapacityParameters] = {}
+        for own in network_inputs(game).values():
+            told.update(capacity_constraints(own))
         return Legend(
             links=[Link(j, told[j]["capacity"], told[j]["coefficients"], ends_of(j)) for j in sorted(told)]
         )

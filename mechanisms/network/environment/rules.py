@@ -4,18 +4,20 @@ and a form of the scenario that lists every link and utility explicitly.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.interface.errors import invalid, shown
 from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.network.agent.facts import contract_of
 from vicinal.mechanisms.network.environment import building
 from vicinal.mechanisms.network.environment.valuations import draw_valuations
+from vicinal.mechanisms.network.schema import NetworkInput, NetworkRules, ResolvedLink, capacity_constraints
 from vicinal.topologies.families import QuadraticFamily
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import FromLinks
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from pathlib import Path
 
     import networkx as nx
@@ -101,7 +103,7 @@ def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
     return graph, directed
 
 
-def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str, Any]]:
+def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, NetworkInput]:
     """Build and validate each agent's private input.
 
     Raises:
@@ -118,7 +120,7 @@ def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str,
     if environment.floor is None and _derives_defaults(spec):
         environment = environment.model_copy(update={"floor": 0.0})
     found = building.told(network, environment, mechanism, valuations)
-    public = rules(spec)
+    public = cast("NetworkRules", rules(spec))
     for agent, own in found.items():
         try:
             contract_of(agent, public, own)
@@ -261,27 +263,27 @@ def rule(spec: Scenario) -> str:
     return spec.stopping.rule if spec.stopping.rule in RULES else "proof"
 
 
-def resolved_environment(told: dict[str, dict[str, Any]]) -> dict[str, Any]:
+def resolved_environment(told: Mapping[str, NetworkInput]) -> dict[str, object]:
     """Return the environment section with all links and utilities listed explicitly."""
-    links: dict[str, dict[str, Any]] = {}
+    links: dict[str, ResolvedLink] = {}
     groups: dict[str, list[str]] = {}
     ceilings: dict[str, float] = {}
-    plain: dict[str, Any] = {"kind": "network"}
+    plain: dict[str, object] = {"kind": "network"}
     for agent, own in told.items():
-        for name, facts in (own["rows"] if "rows" in own else own["links"]).items():
+        for name, facts in capacity_constraints(own).items():
             links[name] = {
                 "capacity": facts["capacity"],
                 "coefficients": facts["coefficients"],
                 "relays": own["relays"][name],
             }
-            if "links" in own and "groups" in facts:
-                for i, group in facts["groups"].items():
+            if "links" in own and "groups" in own["links"][name]:
+                for i, group in own["links"][name]["groups"].items():
                     groups.setdefault(group, [])
                     groups[group] = sorted({*groups[group], i})
-        if own.get("group") is not None:
-            groups[own["group"]["name"]] = own["group"]["members"]
-        if own.get("ceiling") is not None:
-            ceilings[agent] = own["ceiling"]
+        if (shared := own.get("group")) is not None:
+            groups[shared["name"]] = shared["members"]
+        if (ceiling := own.get("ceiling")) is not None:
+            ceilings[agent] = ceiling
         if "floor" in own:
             plain["floor"] = own["floor"]
     plain["links"] = {name: links[name] for name in sorted(links)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
+    from vicinal.mechanisms.network.schema import ValuationParameters
 
 
 def draw_valuations(
@@ -23,7 +24,7 @@ def draw_valuations(
     agents: Sequence[str],
     seed: int,
     demands: Mapping[str, float] = MappingProxyType({}),
-) -> dict[str, dict[str, Any]]:
+) -> dict[str, ValuationParameters]:
     """Return the utility family and parameters of every agent.
 
     Agents without an explicit utility get the listed families in rotation, in order of id. Random parameters
@@ -58,7 +59,7 @@ def draw_valuations(
         )
     if "w" not in section.model_fields_set:
         values["w"] = [demands.get(agent, value) for agent, value in zip(agents, values["w"], strict=True)]
-    found: dict[str, dict[str, Any]] = {}
+    found: dict[str, ValuationParameters] = {}
     turn = itertools.cycle(section.families)
     for k, agent in enumerate(agents):
         if agent in section.agents:
@@ -71,11 +72,11 @@ def draw_valuations(
             family = next(turn)
             _, names = FAMILIES[family]
             own, key = {"family": family, **{n: values[n][k] for n in names}}, "environment.valuations"
+        found[agent] = cast("ValuationParameters", own)
         try:
-            build(own)
+            build(found[agent])
         except ValueError as error:
             got, _, expected = str(error).partition("; expected ")
             expected = expected or "parameters in range"
             raise invalid(key, f"agent {agent}: {got}", expected) from None
-        found[agent] = own
     return found

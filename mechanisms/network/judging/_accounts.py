@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface._comparison import relative_difference
 from vicinal.interface.checks import Check, measured
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
+    from vicinal.mechanisms.network.schema import NetworkRules, RecordedNetworkResult
 
 # The allowed relative difference between a reported and a recomputed value. Both come from the same formulas
 # and messages, so they may differ only by rounding.
@@ -29,9 +30,9 @@ TOLERANCE = 1e-9
 
 
 def check_accounts(
-    rules: Mapping[str, Any],
+    rules: NetworkRules,
     contracts: Mapping[str, NetworkContract],
-    results: Mapping[str, Any],
+    results: Mapping[str, RecordedNetworkResult],
     tables: Tables,
 ) -> Check:
     """Compare each agent's reported allocation, tax and other result fields with the values that the
@@ -59,8 +60,8 @@ def check_accounts(
 
 
 def _recompute(
-    rules: Mapping[str, Any], c: NetworkContract, result: Mapping[str, Any], tables: Tables, least: float
-) -> Iterator[tuple[str, Any, Any, float]]:
+    rules: NetworkRules, c: NetworkContract, result: RecordedNetworkResult, tables: Tables, least: float
+) -> Iterator[tuple[str, float, float, float]]:
     """Yield (name, reported value, recomputed value, error scale) for each field of one agent's result."""
     assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.agent.facts import contract_of
 from vicinal.mechanisms.network.agent.restriction import among
+from vicinal.mechanisms.network.schema import network_inputs, network_rules
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -25,13 +26,13 @@ def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str,
     """
     there = frozenset(game.private if agents is None else agents)
     contracts = {
-        i: contract_of(i, game.rules, among(i, game.rules, own, there))
-        for i, own in game.private.items()
+        i: contract_of(i, network_rules(game), among(i, network_rules(game), own, there))
+        for i, own in network_inputs(game).items()
         if i in there
     }
-    if game.rules.get("corners"):
+    if network_rules(game).get("corners"):
         proposals = [c.propose_scales() for c in contracts.values()]
         agreed = [max(column) for column in zip(*proposals, strict=True)]
         for c in contracts.values():
-            c.adopt_scales(agreed, game.rules["relative"])
+            c.adopt_scales(agreed, network_rules(game)["relative"])
     return dict(contracts)

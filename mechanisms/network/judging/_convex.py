@@ -14,10 +14,11 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network.schema import ValuationParameters
 
 
 def network(
-    contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
+    contracts: Mapping[str, NetworkContract], valuations: Mapping[str, ValuationParameters]
 ) -> dict[str, float]:
     """Return the non-negative allocation that maximises the agents' total utility within all capacities.
 
@@ -77,7 +78,7 @@ def _power(cp: Any, x: Any, exponent: float) -> Any:
     return cp.power(x, exponent, **exact)
 
 
-def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[float, Any]:
+def _valuation(cp: Any, spec: ValuationParameters, x: Any, unit: float) -> tuple[float, Any]:
     """Express an agent's utility for the allocation ``unit * x`` in cvxpy, as a weight times an expression.
 
     Constant terms are omitted. The weight is in money, and the expression is of order 1 at x = 1.

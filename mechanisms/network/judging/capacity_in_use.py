@@ -7,7 +7,7 @@ its share. The loads are therefore checked whenever any agent's amount changes.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.agent.protocol import network
 from vicinal.mechanisms.network.judging import checks
@@ -42,7 +42,7 @@ class CapacityInUse:
         self._stamps = dict.fromkeys(contracts, (0, -1))
         self.changes, self.fullest, self.over = 0, 0.0, 0
 
-    def protocol(self, part: AgentConfig, resume: Any = None) -> Protocol:
+    def protocol(self, part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
         """Return an agent's protocol, set up to report every change in its usage to this monitor."""
         return network(part, resume, partial(self._use, part.agent))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
@@ -28,6 +28,7 @@ from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, stakes, st
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import overshoot_of
 from vicinal.mechanisms.network.prices import best_response
+from vicinal.mechanisms.network.schema import NetworkRules, network_results
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -64,7 +65,7 @@ def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
         ) from None
     try:
         shares, tables, gap = _ends(evidence, contracts)
-        accounts = check_accounts(evidence.rules, contracts, evidence.results, tables)
+        accounts = check_accounts(_rules(evidence), contracts, network_results(evidence.results), tables)
     except (LookupError, TypeError, ValueError, AttributeError) as error:
         raise UserError(
             f"{evidence.directory}: the agents' reports are not from a network mechanism: {error!r}"
@@ -72,7 +73,7 @@ def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
     yield accounts
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     promised = _promised(evidence, checks._amount_scale(contracts, optimum.allocation))
-    prices = {i: float(result["price"]) for i, result in evidence.results.items()}
+    prices = {i: float(result["price"]) for i, result in network_results(evidence.results).items()}
     yield from [
         _efficiency(evidence, contracts, shares, optimum, gap),
         _deviation(contracts, shares, tables, find_monopolists(contracts, optimum)),
@@ -85,13 +86,17 @@ def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
     ]
 
 
+def _rules(evidence: RecordedRun) -> NetworkRules:
+    return cast("NetworkRules", evidence.rules)
+
+
 def _all_told(evidence: RecordedRun) -> None:
     """Check that every participant reported a result.
 
     Raises:
         UserError: if a result is missing, because the others cannot be verified without it.
     """
-    for i, result in evidence.results.items():
+    for i, result in network_results(evidence.results).items():
         if result.get("agents") != len(evidence.agents):
             raise UserError(
                 f"{evidence.directory}: agent {i} counted {result.get('agents')} participants, but "
@@ -109,13 +114,17 @@ def _ends(
         KeyError, TypeError, ValueError: if an agent's report is incomplete.
     """
     shares, quotes = {}, {}
-    for i, result in evidence.results.items():
+    for i, result in network_results(evidence.results).items():
         shares[i] = Share(float(result["allocation"]), float(result["tax"]))
         said = {name: tuple(map(float, quote)) for name, quote in result["quotes"].items()}
         if set(said) != set(contracts[i].channels):
             raise ValueError(f"agent {i} quotes on {sorted(said)}, expected {list(contracts[i].channels)}")
         quotes[i] = said
-    return shares, gather(quotes), max(float(result["gap"]) for result in evidence.results.values())
+    return (
+        shares,
+        gather(quotes),
+        max(float(result["gap"]) for result in network_results(evidence.results).values()),
+    )
 
 
 def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, Share]]:
@@ -133,7 +142,7 @@ def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, S
 
 
 def _promised(evidence: RecordedRun, largest: float) -> float:
-    stopping = evidence.rules["stopping"]
+    stopping = _rules(evidence)["stopping"]
     return float(stopping["tolerance"]) * max(1.0, (stopping["scale"] or 0.0) / largest)
 
 
@@ -161,7 +170,7 @@ def _efficiency(
     # The welfare loss may exceed the duality gap slightly, because agents shrink every allocation by a
     # relative 1e-12 to guard against rounding. With concave utilities, this shrinking costs at most the same
     # fraction of the welfare.
-    proved = all(result.get("proved") for result in evidence.results.values())
+    proved = all(result.get("proved") for result in network_results(evidence.results).values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
         flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {missing:.2e}"
@@ -292,8 +301,8 @@ def _taxes(
     Settled taxes must balance up to rounding. The last recorded step uses the previous step's factor as its
     guess, so its imbalance may be as large as the run's tolerance.
     """
-    weak, sums = evidence.rules["balance"] == "weak", [checks.balance(shares) for shares in finals]
-    if weak and evidence.rules["mechanism"] == "linear" and _has_groups(evidence):
+    weak, sums = _rules(evidence)["balance"] == "weak", [checks.balance(shares) for shares in finals]
+    if weak and _rules(evidence)["mechanism"] == "linear" and _has_groups(evidence):
         return inapplicable(TAXES, "weak balance is claimed for linear constraints without groups only")
     parts = [
         0.0 if weak and total >= 0.0 else checks.imbalance(shares, prices)

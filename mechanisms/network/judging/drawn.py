@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging._contracts import contracts_of
+from vicinal.mechanisms.network.schema import RecordedNetworkResult, capacity_constraints, network_inputs
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -76,7 +77,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
     return every, values, tuple(quoted)
 
 
-def _settled_prices(game: Game, results: Mapping[str, Mapping[str, Any]]) -> dict[str, float]:
+def _settled_prices(game: Game, results: Mapping[str, RecordedNetworkResult]) -> dict[str, float]:
     """Return the mean of the prices that each link's users quoted at the end of the run. In multicast, prices
     are first summed within each group.
     """
@@ -93,9 +94,9 @@ def _settled_prices(game: Game, results: Mapping[str, Mapping[str, Any]]) -> dic
 def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
     """Return, for each link, the sorted ids of its users and the multicast group of each user."""
     found: dict[str, tuple[list[str], dict[str, str]]] = {}
-    for own in game.private.values():
-        for name, facts in (own["rows"] if "rows" in own else own["links"]).items():
-            grouped = facts.get("groups", {}) if "links" in own else {}
+    for own in network_inputs(game).values():
+        for name, facts in capacity_constraints(own).items():
+            grouped = own["links"][name].get("groups", {}) if "links" in own else {}
             found[name] = sorted(facts["coefficients"]), dict(grouped)
     return {name: found[name] for name in sorted(found)}
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Problem
 from vicinal.mechanisms.network.judging._contracts import contracts_of
@@ -16,6 +16,7 @@ from vicinal.mechanisms.network.judging.checks import _amount_scale
 from vicinal.mechanisms.network.judging.largest_weights import excess
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 from vicinal.mechanisms.network.judging.provable import least
+from vicinal.mechanisms.network.schema import network_rules
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -48,16 +49,17 @@ def found(game: Game) -> Problem | None:
     for i, c in contracts.items():
         if (
             c.corners
-            and c.lowest - optimum.allocation[i] > max(USUAL, game.rules["stopping"]["tolerance"]) * largest
+            and c.lowest - optimum.allocation[i]
+            > max(USUAL, network_rules(game)["stopping"]["tolerance"]) * largest
         ):
             got = f"is {c.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
             return Problem("environment.floor", got, "at most that, or no such key")
     seen = excess(contracts, optimum)
-    if seen is not None and "eta" in game.rules.get("relative", ()):
+    if seen is not None and "eta" in network_rules(game).get("relative", ()):
         return _suggest_weights(game, optimum, seen)
     if seen is not None:
         return _problem(game.rules, seen)
-    stopping = game.rules["stopping"]
+    stopping = network_rules(game)["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
         # If max_rounds is set, accept even a tolerance that the agents cannot prove they have met. The run
         # then simply ends after max_rounds rounds.
@@ -76,9 +78,9 @@ def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: Excess) -> Probl
     """Return an error that suggests explicit tax weights, for a scenario whose default weights are so large
     that an agent would deviate.
     """
-    absolute = excess(contracts_of(replace(game, rules={**game.rules, "relative": []})), optimum)
-    weights = {**game.rules, **(absolute.largest if absolute else {})}
-    names = ("eta", "xi") if game.rules["mechanism"] == "multicast" else ("eta",)
+    absolute = excess(contracts_of(replace(game, rules={**network_rules(game), "relative": []})), optimum)
+    weights = {**network_rules(game), **(absolute.largest if absolute else {})}
+    names = ("eta", "xi") if network_rules(game)["mechanism"] == "multicast" else ("eta",)
     return Problem(
         "mechanism.eta",
         f"is not set, and with the derived weight agent {seen.agent} would deviate from the equilibrium",
@@ -86,7 +88,7 @@ def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: Excess) -> Probl
     )
 
 
-def _problem(rules: Mapping[str, Any], seen: Excess) -> Problem:
+def _problem(rules: Mapping[str, object], seen: Excess) -> Problem:
     first = seen.weights[0]
     value = f"is {rules[first]}"
     beside = "".join(f" and mechanism.{name} = {rules[name]}" for name in seen.weights[1:])

@@ -16,6 +16,12 @@ from vicinal.mechanisms.network.judging.drawn import _settled_prices
 from vicinal.mechanisms.network.judging.incentives import AgentIncentives, standings
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import with_record
+from vicinal.mechanisms.network.schema import (
+    NetworkRules,
+    RecordedNetworkResult,
+    network_results,
+    network_rules,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -62,7 +68,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         tolerance: the guaranteed bound on ``allocation_error``.
         proved: whether the agents proved the accuracy, as opposed to inferring it from small residuals.
     """
-    rules, results = run.game.rules, run.results
+    rules, results = network_rules(run.game), network_results(run.results)
     held = [_hold(run.game, rules, part, results) for part in run.finished_components]
     worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
     firsts = [results[part.reported[0]] for part in run.finished_components]
@@ -144,7 +150,7 @@ class _NetworkComparison:
 
 
 def _hold(
-    game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]
+    game: Game, rules: NetworkRules, part: Component, results: Mapping[str, RecordedNetworkResult]
 ) -> _NetworkComparison:
     contracts = contracts_of(game, part.agents)
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
@@ -199,7 +205,7 @@ def _hold(
     )
 
 
-def _no_deficit(rules: Mapping[str, Any], contracts: Mapping[str, NetworkContract], total: float) -> bool:
+def _no_deficit(rules: NetworkRules, contracts: Mapping[str, NetworkContract], total: float) -> bool:
     """Return whether the run requires only weak budget balance (no deficit) and meets that requirement.
 
     Weak balance guarantees nothing for groups of the linear mechanism: members that dislike a public good

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging._contracts import contracts_of
+from vicinal.mechanisms.network.schema import network_rules
 from vicinal.mechanisms.network.strategies import ReportedValuation
 from vicinal.runner.errors import RunFailed
 
@@ -112,7 +113,10 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
             reports[i] = strategy.size
     rounds = itertools.pairwise(
         iterate(
-            said, _step(said), game.rules["dynamics"]["start"] if game.rules.get("corners") else 1.0, reports
+            said,
+            _step(said),
+            network_rules(game)["dynamics"]["start"] if network_rules(game).get("corners") else 1.0,
+            reports,
         )
     )
     for (before, _), (prices, demands) in itertools.islice(rounds, LIMIT):

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts.contract import FREE
 from vicinal.mechanisms.network.contracts.linear import (
@@ -130,11 +130,11 @@ class Responder(Taker):
         }
         return worst
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[Quote, ...]:
         """Return the demand and prices that the agent will send next, for a snapshot."""
         return tuple(self._quotes.values())
 
-    def restore(self, state: tuple[Any, ...]) -> None:
+    def restore(self, state: tuple[Quote, ...]) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
         self._quotes = dict(zip(self._quotes, state, strict=True))
 

@@ -69,7 +69,7 @@ class Receiver:
     spread: float
     surplus: float
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the fields as plain values for a message."""
         numbers = (self.coefficient, self.price, self.demand, self.clipped, self.spread, self.surplus)
         return (self.group, *numbers)
@@ -84,7 +84,7 @@ class MulticastLinkReport:
     capacity: float
     receivers: Mapping[AgentId, Receiver]
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the fields as plain values for a message."""
         return (self.capacity, tuple((i, r.pack()) for i, r in self.receivers.items()))
 
@@ -224,11 +224,11 @@ class MulticastNewton(Taker):
             entries[name] = (self.demand, mu[name][c.me], q2, rho, clipped, self.spread, surplus)
         return entries
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
+    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the link data (capacity, demands and prices) that this agent floods to the network. Each
         link is reported by its receiver with the smallest id.
         """
-        found: dict[str, tuple[Any, ...]] = {}
+        found: dict[str, tuple[object, ...]] = {}
         for name, link in self.contract.links.items():
             if link.members[0] != self.contract.me:
                 continue
@@ -240,7 +240,7 @@ class MulticastNewton(Taker):
             found[name] = MulticastLinkReport(link.capacity, dict(sorted(receivers.items()))).pack()
         return found
 
-    def accepts(self, name: str, packed: Any) -> bool:
+    def accepts(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed description of a link and its receivers."""
         return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
@@ -279,7 +279,7 @@ class MulticastNewton(Taker):
         """
         return left_idle(self.contract, self._prices, tables, factor)
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """Return the prices of the agent's links and the state of the Newton iteration."""
         return (tuple(tuple(mu.values()) for mu in self._prices.values()), self._path.state())
 

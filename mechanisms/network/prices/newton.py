@@ -67,7 +67,7 @@ class LinkSummary:
     curvature: Mapping[str, tuple[float, float]]
     signed: bool = False
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the fields as plain values for a message."""
         rows = tuple((m, free, clipped) for m, (free, clipped) in self.curvature.items())
         return (self.price, self.excess, self.value, rows, self.signed)
@@ -94,7 +94,7 @@ class LinkSummary:
 class LinkReport(Protocol):
     """The interface of the per-link data that is flooded for a Newton step."""
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self) -> tuple[object, ...]:
         """Return the fields as plain values for a message."""
         ...
 
@@ -144,7 +144,7 @@ class NewtonPath(ABC, Generic[T, Prices]):
         prices, self._promised = self._trial(self._kept, self._part, self._times)
         return prices
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """Return the state of the Newton iteration as plain values, for a snapshot."""
         kept = tuple((name, told.pack()) for name, told in self._kept.items())
         return (self._part, self._times, self._promised, kept)

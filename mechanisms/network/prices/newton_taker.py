@@ -91,11 +91,11 @@ class NewtonTaker(Taker):
         tail = (clipped, self.spread, surplus)
         return {name: (*quote, *tail) for name, quote in self._quotes(guess).items()}
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
+    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the summaries (price, excess demand and curvature) that this agent floods to the network.
         Each constraint is summarised by its agent with the smallest id.
         """
-        found: dict[str, tuple[Any, ...]] = {}
+        found: dict[str, tuple[object, ...]] = {}
         for name, p in self._priced.items():
             if next(iter(p.coefficients)) != self.contract.me:
                 continue
@@ -113,7 +113,7 @@ class NewtonTaker(Taker):
             found[name] = LinkSummary(z, _excess(p, tables), math.fsum(values), sums, p.signed).pack()
         return found
 
-    def accepts(self, name: str, packed: Any) -> bool:
+    def accepts(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed ``LinkSummary`` for the constraint ``name``."""
         return LinkSummary.accepts(name, packed)
 
@@ -136,7 +136,7 @@ class NewtonTaker(Taker):
         self._prices = self._following
         return worst
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """Return the prices of the agent's constraints and the state of the Newton iteration."""
         return (tuple(self._prices.values()), self._path.state())
 

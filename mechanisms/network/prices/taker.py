@@ -145,13 +145,13 @@ class Taker(ABC):
         """
         return tables
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
+    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the link data that this agent floods for a Newton price update, as plain values. The result
         is empty under other price rules.
         """
         return {}
 
-    def accepts(self, name: str, packed: Any) -> bool:
+    def accepts(self, name: str, packed: object) -> bool:
         """Return whether a received value is valid link data for a Newton price update."""
         return False
 
@@ -191,7 +191,7 @@ class Taker(ABC):
         for replica in self._replicas():
             replica.follow(dynamics)
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self) -> tuple[object, ...]:
         """Return the agent's demand and price state as plain values, for a snapshot between two rounds."""
         return (self.demand, *(replica.state() for replica in self._replicas()))
 

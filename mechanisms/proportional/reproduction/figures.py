@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
+    from matplotlib.figure import Figure
+
     from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
 _STYLE = {
@@ -66,7 +68,7 @@ def _line(axes: Any, points: Mapping[float, float], k: int, name: str, **more: A
     axes.plot(x, y, linewidth=1.1, markersize=4, label=name, **style)
 
 
-def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
+def competition(figure: Figure, runs: Sequence[MarketRun]) -> None:
     """Plot the worst-case ratio of equilibrium to optimal welfare against the number of consumers. A second
     panel shows its distance from the proved lower bound.
     """
@@ -84,7 +86,7 @@ def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
     left.legend(frameon=False)
 
 
-def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
+def monopsony(figure: Figure, runs: Sequence[MarketRun]) -> None:
     """Plot the ratio of equilibrium to optimal welfare against the slope of marginal costs, for markets
     with a single consumer.
     """
@@ -120,7 +122,7 @@ def _many(slope: float) -> float:
     return 0.5 * s * (1.0 + s) / best
 
 
-def costs(figure: Any, runs: Sequence[MarketRun]) -> None:
+def costs(figure: Figure, runs: Sequence[MarketRun]) -> None:
     """Plot the ratio of equilibrium to optimal welfare in two variants of the market. In one, marginal costs
     are concave. In the other, the price grows faster than linearly with the sum of bids.
     """

@@ -9,9 +9,7 @@ import numpy as np
 from vicinal.mechanisms.trading.arrays.bids import most, raised
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any
-
+    from vicinal.mechanisms.trading.schema import TradingRules
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.segments import Segments
 
@@ -43,7 +41,7 @@ class Bidders:
         allocation, could, regret, satisfied: that round's outcome, shape (n,). An undefined regret is nan.
     """
 
-    def __init__(self, contract: Mapping[str, Any], agents: Segments, opening: Vector) -> None:
+    def __init__(self, contract: TradingRules, agents: Segments, opening: Vector) -> None:
         self._power, self._tolerance = 1.0 - contract["rho"], contract["stopping"]["tolerance"]
         self._agents, self._costs, self._amount = agents, opening, np.ones(agents.count)
         self._last: _Round | None = None

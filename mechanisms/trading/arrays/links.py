@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -10,8 +10,7 @@ from vicinal.mechanisms.trading.arrays.bids import pooled, raised
 from vicinal.mechanisms.trading.prices import FITS, ROUNDING, SLACK, WORTHLESS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
+    from vicinal.mechanisms.trading.schema import TradingRules
     from vicinal.node.protocol.numbers import Flags, Matrix, Vector
     from vicinal.node.protocol.segments import Segments
 
@@ -27,7 +26,7 @@ class Links:
         was, settled: the price in the second to last round, and whether that round converged; shape (n,).
     """
 
-    def __init__(self, contract: Mapping[str, Any], supply: Vector) -> None:
+    def __init__(self, contract: TradingRules, supply: Vector) -> None:
         self._supply, self._power, self._rho = supply, 1.0 - contract["rho"], contract["rho"]
         self._tolerance = 0.5 * contract["stopping"]["tolerance"]
         self._response, self._relaxation = contract["response"], contract.get("relaxation", 1.0)

@@ -5,7 +5,7 @@ converts the arrays to and from messages for agents outside the group.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -13,6 +13,7 @@ from vicinal.mechanisms.trading.agent import Profile
 from vicinal.mechanisms.trading.arrays.bidders import Bidders
 from vicinal.mechanisms.trading.arrays.links import Links
 from vicinal.mechanisms.trading.bidder import LinkBidder
+from vicinal.mechanisms.trading.schema import BidTerms, LinkBid, NamedPriceReply, trading_input, trading_rules
 from vicinal.node.protocol.segments import Segments
 
 if TYPE_CHECKING:
@@ -57,12 +58,16 @@ class MarketBatch:
         self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
         self._wanted = [(link, holder) for _, link, holder, _ in opening]
         self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
-        self._bidders = Bidders(parts[0].contract, self._by_bidder, np.array([bid[3] for bid in opening]))
+        self._bidders = Bidders(
+            trading_rules(parts[0]), self._by_bidder, np.array([bid[3] for bid in opening])
+        )
 
-        held = [(k, *link) for k, part in enumerate(parts) for link in part.private["holds"].items()]
+        held = [(k, *link) for k, part in enumerate(parts) for link in trading_input(part)["holds"].items()]
         self._names = [name for _, name, _ in held]
         self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
-        self._links = Links(parts[0].contract, np.array([supply for _, _, supply in held], dtype=np.float64))
+        self._links = Links(
+            trading_rules(parts[0]), np.array([supply for _, _, supply in held], dtype=np.float64)
+        )
 
         # Links managed by agents outside this vectorised group are numbered after the group's own links.
         self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
@@ -72,16 +77,16 @@ class MarketBatch:
 
         self._bids = self._bidders.bids()
         self._before = np.full_like(self._bids, np.nan)
-        self._foreign: dict[tuple[int, AgentId], Sequence[Any]] = {}
+        self._foreign: dict[tuple[int, AgentId], BidTerms] = {}
         self._grants = np.zeros((0, 5))
 
-    def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
+    def bids(self, k: int) -> dict[AgentId, tuple[LinkBid, ...]]:
         """Return the bids that the group's k-th agent sends, keyed by recipient.
 
         Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids``, this omits bids that the
         agent would send to itself.
         """
-        said: dict[AgentId, tuple[Any, ...]] = {}
+        said: dict[AgentId, tuple[LinkBid, ...]] = {}
         own = self._by_bidder.slices[k]
         for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
             if holder != self._parts[k].agent:
@@ -98,7 +103,7 @@ class MarketBatch:
         """
         self._links._fall_back()
 
-    def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Any]]) -> None:
+    def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
         """Pass this round's bids to the links that the group manages, and update their prices. ``told`` holds
         the validated bids from outside the group, as (sender, recipient, bids).
         """
@@ -118,15 +123,18 @@ class MarketBatch:
         if not (finite := np.isfinite(self._grants).all(axis=1)).all():
             raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
 
-    def grants(self, k: int) -> tuple[Any, ...]:
+    def grants(self, k: int) -> tuple[NamedPriceReply, ...]:
         """Return the price replies that the group's k-th agent broadcasts for the links that it manages. The
         format is that of ``HostedLinks.grants``.
         """
         own = self._by_holder.slices[k]
         grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
-        return tuple((name, *numbers, bool(fits)) for name, (*numbers, fits) in grants)
+        return tuple(
+            (name, price, paid, rest, supply, bool(fits))
+            for name, (price, paid, rest, supply, fits) in grants
+        )
 
-    def hear_grants(self, said: Mapping[AgentId, Any]) -> None:
+    def hear_grants(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
         """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
         the validated replies from agents outside the group.
         """
@@ -162,7 +170,7 @@ class MarketBatch:
         outcome of one bidding round.
         """
         held, regret = self._by_holder.slices[k], closed.regret[k]
-        own = self._parts[k].utility
+        own = trading_input(self._parts[k])
         return (
             dict(zip(self._names[held], closed.prices[held], strict=True)),
             (closed.allocation[k],) if own["needs"] or "idle" in own else (),
