@@ -62,13 +62,17 @@ def complete_reports(mechanism: Mechanism, reports: Reports, graph: nx.DiGraph) 
     return completed
 
 
+class MissingOutcomeField(UserError):
+    """An agent's result lacks a field of the declared outcome. In a stored run, this fails the check."""
+
+
 def require_outcome(mechanism: Mechanism, results: Results) -> None:
     """Raise ``UserError`` if a result lacks a field that the mechanism declares in its outcome."""
     outcome = mechanism._declared_outcome
     for column in outcome.columns if outcome is not None else ():
         for agent, result in results.items():
             if column.name not in result:
-                raise UserError(
+                raise MissingOutcomeField(
                     f"mechanism {mechanism.name}: agent {agent}'s result has no field {column.name!r}, only "
                     f"{', '.join(result)}; add the field or change the mechanism's `outcome`"
                 )

@@ -35,6 +35,7 @@ from vicinal.runner.commands.check._consistency import (
 from vicinal.runner.commands.check._replay import can_replay_exactly, check_exact_replay
 from vicinal.runner.commands.check._unreported import verify_reported
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._completion import MissingOutcomeField
 from vicinal.runner.judge._split_runs import judge_components
 from vicinal.runner.judge.recorded_run import gather
 from vicinal.runner.judge.result import _find_stall
@@ -66,6 +67,7 @@ NAMES = (
     STOP,
     DISTRIBUTED,
     ACCOUNTS,
+    REPLAY,
     STORED_RESULT,
     PROBE,
 )
@@ -184,7 +186,7 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
             laws.append(law)
             if law.verdict != "shown":
                 yield law
-    except MALFORMED as error:
+    except (*MALFORMED, MissingOutcomeField) as error:
         accounts = check_accounts(evidence, error)
     except UserError as error:
         raise UserError("; ".join([str(error), *list(find_unusual_fields(evidence))[:2]])) from error
