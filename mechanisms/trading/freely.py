@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
 
 
-def trading_freely(part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
+def trading_freely(part: AgentConfig, resume: tuple[object, object, object] | None = None) -> Protocol:
     """Return one agent's asynchronous trading post protocol. Only graph discovery and the stopping rule
     run in synchronous rounds.
 
