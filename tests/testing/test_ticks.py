@@ -14,6 +14,7 @@ import pytest
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
 from vicinal.runner import run
+from vicinal.runner.commands.check._replay import check_exact_replay
 from vicinal.runner.commands.check.judging import lines_of
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.judge.facts import RunReports
@@ -149,4 +150,6 @@ def test_every_tick_can_fail(mechanism, shape, tmp_path):
     remaining = [
         ticks_that_never_fail(view, evidence, faulty_runs(evidence, others)) for view in (run_lines, lines_of)
     ]
-    assert remaining == [set(), set()]
+    # The replay is skipped once another check fails, so call it directly.
+    assert check_exact_replay(next(faulty_runs(evidence, others))).verdict == "fail"
+    assert [remaining[0], remaining[1] - {"replay"}] == [set(), set()]
