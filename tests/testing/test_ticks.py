@@ -55,7 +55,7 @@ FAULTY_RULES = {
     "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
     "apex-matching": ("apex.place_menu.Menu.certificate", understate),
     "dynamic-game": ("dynamic.reach.split", swap_actions),
-    "maxmin": ("maxmin.judge.amounts", reward_long_reports),
+    "maxmin": ("maxmin.judge.allocate_from_claims", reward_long_reports),
     "unicast": ("network.contracts.unicast.UnicastContract.share", overcharge),
     "multicast": ("network.contracts.multicast.MulticastContract.share", overcharge),
 }
