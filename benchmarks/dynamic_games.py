@@ -18,7 +18,7 @@ def main() -> None:
         game = drawn_game(number % 10, moving=number >= 10)
         for rule in ("keep", "solved"):
             settings = terms(unexpected=rule, relative=True)
-            residual = Solver(game, settings).book().verify().residual / game.scale
+            residual = Solver(game, settings).solve_policy().measure_equilibrium_error().residual / game.scale
             print(f"game {number}, {rule}: residual {residual:.1e}", flush=True)
             if residual <= settings.tolerance:
                 break

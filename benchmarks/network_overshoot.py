@@ -110,7 +110,7 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     forgets = random.Random(seed).choice(sorted(parts))
     amnesia = {"kind": "amnesia", "at": 1.0, "agents": [forgets], "down": 0.5}
     faults = {**MESSAGES, "seed": seed, "storm": STORM, "event": [amnesia]}
-    worlds.append(Network(parts, ledger.protocol, seed=seed, faults=faults))
+    worlds.append(Network(parts, ledger.monitored_protocol, seed=seed, faults=faults))
     results = worlds[0].run()
     # Compare the results with a fault-free run. Avoid the helper ``assert_equals_lockstep``: its extra run
     # would also be counted in the measured capacity usage.

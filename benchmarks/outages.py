@@ -65,7 +65,7 @@ def _clocks() -> Iterator[dict[str, float]]:
     its fault schedule starts (key ``began``).
     """
     clocks: dict[str, float] = {}
-    real_init, real_begin = faults.Chaos.__init__, faults.Chaos.begin
+    real_init, real_begin = faults.Chaos.__init__, faults.Chaos.start_injecting
 
     def init(self: Any, *how: Any) -> None:
         # Use the creation of the fault injector as the run's launch time. Before that, the run only creates
@@ -77,11 +77,11 @@ def _clocks() -> Iterator[dict[str, float]]:
         real_begin(self, *how)
         clocks["began"] = time.monotonic()
 
-    faults.Chaos.__init__, faults.Chaos.begin = init, begin  # type: ignore[method-assign]
+    faults.Chaos.__init__, faults.Chaos.start_injecting = init, begin  # type: ignore[method-assign]
     try:
         yield clocks
     finally:
-        faults.Chaos.__init__, faults.Chaos.begin = real_init, real_begin  # type: ignore[method-assign]
+        faults.Chaos.__init__, faults.Chaos.start_injecting = real_init, real_begin  # type: ignore[method-assign]
 
 
 async def partition(lasts: float, k: int) -> dict[str, Any]:
@@ -121,7 +121,7 @@ async def down(k: int) -> dict[str, Any]:
 
     def watch(agent: str, info: Mapping[str, Any]) -> None:
         screen.update(agent, info)
-        text = screen.facts().get("suspected down", "")
+        text = screen.panel_lines().get("suspected down", "")
         for victim in (KILLED, FROZEN):
             if victim in text and "began" in clocks and (late := time.monotonic() - clocks["began"] - at) > 0:
                 named.setdefault(victim, late)

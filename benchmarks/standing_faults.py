@@ -115,7 +115,7 @@ class Trial:
             network.run_until(self._calm_at)
             for site in network.sites.values():  # resynchronise the clocks
                 site.skew = min(site.skew, 0.45 * GUARD)
-                site.device.check_clock()
+                site.device.apply_current_limit()
             network.run(CALM)
             return [*self._audit.find_violations(), *self._check_results()]
 
@@ -196,7 +196,7 @@ class Trial:
 
     def _check_results(self) -> Iterator[str]:
         for name in self._shares:
-            last = self.network.sites[name].ledger.get(self.network.config.number_at(self.network.now))
+            last = self.network.sites[name].ledger.get(self.network.config.decision_number_at(self.network.now))
             if last is None or last.status != "confirmed" or last.members != len(self._shares):
                 yield f"progress: {name} has not recovered: {last and last.reason}"
         for group in self._audit.list_confirmed():

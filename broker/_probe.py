@@ -28,7 +28,7 @@ class _Session:
         self.lost = False
         self._timeout, self._received, self._changed = probe.timeout, set[bytes](), asyncio.Event()
         name = f"runner-{secrets.token_hex(8)}"
-        self.transport = make_transport(probe.client, probe.address, name, self._receive, self._lose, will)
+        self.transport = make_transport(probe.client, probe.address, name, self._receive, self._on_connection_lost, will)
 
     async def __aenter__(self) -> Self:
         await self.transport.open(self._timeout)
@@ -41,11 +41,11 @@ class _Session:
         self._received.add(payload)
         self._changed.set()
 
-    def _lose(self, reason: str) -> None:
+    def _on_connection_lost(self, reason: str) -> None:
         self.lost = True
         self._changed.set()
 
-    async def receives(self, payload: bytes, timeout: float | None = None) -> bool:
+    async def wait_for_payload(self, payload: bytes, timeout: float | None = None) -> bool:
         """Return whether the payload arrives before the timeout and before the connection is lost."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout or self._timeout):
@@ -67,14 +67,14 @@ class BrokerProbe:
     topic: str
     timeout: float
 
-    async def delivers(self) -> bool:
+    async def delivers_messages(self) -> bool:
         """Return whether a small message reaches a subscriber."""
         async with _Session(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
             session.transport.publish(self.topic, b"?")
-            return await session.receives(b"?")
+            return await session.wait_for_payload(b"?")
 
-    async def retains(self) -> bool:
+    async def retains_messages(self) -> bool:
         """Return whether a retained message reaches a later subscriber.
 
         Raises:
@@ -83,7 +83,7 @@ class BrokerProbe:
         async with _Session(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
             session.transport.publish(self.topic, b"retained", retain=True)
-            if not await session.receives(b"retained") and session.lost:
+            if not await session.wait_for_payload(b"retained") and session.lost:
                 raise BrokerRefused(
                     f"{self.address}: disconnects a client that publishes a retained message; allow retained "
                     "messages (Mosquitto: retain_available true)"
@@ -97,10 +97,10 @@ class BrokerProbe:
         Raises:
             BrokerRefused: if the broker refuses a connection that has a last will.
         """
-        await self.leave_will()
+        await self.trigger_last_will()
         return await self._take_retained(b"will")
 
-    async def leave_will(self) -> None:
+    async def trigger_last_will(self) -> None:
         """Connect with a last will, and then break the connection. Raise ``BrokerRefused`` if the broker
         refuses connections that have a last will.
         """
@@ -120,7 +120,7 @@ class BrokerProbe:
         async with _Session(self) as session:
             try:
                 await session.transport.subscribe([self.topic], self.timeout)
-                return await session.receives(payload)
+                return await session.wait_for_payload(payload)
             finally:
                 session.transport.publish(self.topic, b"", retain=True)
 
@@ -144,11 +144,11 @@ class BrokerProbe:
             # dropped the test message, and there is no need to wait for the timeout.
             session.transport.publish(self.topic, bytes(size))
             session.transport.publish(self.topic, b"?")
-            if not await session.receives(b"?") and not session.lost:
+            if not await session.wait_for_payload(b"?") and not session.lost:
                 raise BrokerUnreachable(
                     f"{self.address}: no answer within {self.timeout:g} s to a message of {size:,} bytes"
                 )
-            return await session.receives(bytes(size), REORDERING)
+            return await session.wait_for_payload(bytes(size), REORDERING)
 
     async def find_connection_limit(self, count: int) -> int | None:
         """Return how many simultaneous connections the broker accepts, if that is fewer than ``count``.

@@ -93,11 +93,11 @@ class AiomqttTransport(Transport):
             raise bad or BrokerUnreachable(f"{self.address}: {error} (within {timeout:g} s){hint}") from None
         finally:
             if self._client is None:
-                await client.cut()
+                await client.break_connection()
         self._outbox: asyncio.Queue[tuple[str, bytes, bool] | None] = asyncio.Queue()
         self._waiting = 0  # bytes in the outbox
-        self._sender = asyncio.create_task(self._send(client), name=f"{self.client_id}-sender")
-        self._watcher = asyncio.create_task(self._watch(client), name=f"{self.client_id}-watcher")
+        self._sender = asyncio.create_task(self._send_queued_messages(client), name=f"{self.client_id}-sender")
+        self._watcher = asyncio.create_task(self._watch_for_disconnect(client), name=f"{self.client_id}-watcher")
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
         """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
@@ -143,14 +143,14 @@ class AiomqttTransport(Transport):
             with contextlib.suppress(aiomqtt.MqttError):
                 await client.__aexit__(None, None, None)
         finally:
-            await client.cut()
+            await client.break_connection()
 
     async def _abort(self) -> None:
         if self._client is not None and self._watcher is not None:
-            self._client.shut()
+            self._client.shut_down_socket()
             await asyncio.wait({self._watcher}, timeout=CLOSE_TIMEOUT)
 
-    async def _send(self, client: _Client) -> None:
+    async def _send_queued_messages(self, client: _Client) -> None:
         while (message := await self._outbox.get()) is not None:
             topic, payload, retain = message
             try:
@@ -159,7 +159,7 @@ class AiomqttTransport(Transport):
                 self.dropped += 1  # the watcher task reports the lost connection
             self._waiting -= len(topic) + len(payload) + OVERHEAD
 
-    async def _watch(self, client: _Client) -> None:
+    async def _watch_for_disconnect(self, client: _Client) -> None:
         try:
             # This loop only waits for the disconnect. It receives no messages, because they are passed
             # directly to a callback.
@@ -177,7 +177,7 @@ class AiomqttTransport(Transport):
                 cause = client.failure
             if self._sender is not None:
                 self._sender.cancel()
-            await client.cut()
+            await client.break_connection()
             if self.on_lost is not None:
                 self.on_lost(f"{self.address}: {cause or error}")
 
@@ -220,7 +220,7 @@ class _Client(aiomqtt.Client):
             keepalive=KEEPALIVE,
             tls_context=tls.context(address) if address.tls else None,
             socket_options=((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),),
-            queue_type=self._inbox(owner.on_message),
+            queue_type=self._create_callback_queue(owner.on_message),
             logger=_QUIET,
         )
         # aiomqtt connects in a thread that cannot be cancelled, so the thread needs its own timeout.
@@ -238,7 +238,7 @@ class _Client(aiomqtt.Client):
             self._connected.set_exception(aiomqtt.exceptions.MqttConnectError(reason))
         return handle_connack()
 
-    def _inbox(self, on_message: OnMessage) -> type[asyncio.Queue[aiomqtt.Message]]:
+    def _create_callback_queue(self, on_message: OnMessage) -> type[asyncio.Queue[aiomqtt.Message]]:
         client = self
 
         class Inbox(asyncio.Queue[aiomqtt.Message]):
@@ -253,7 +253,7 @@ class _Client(aiomqtt.Client):
                     # Do not raise here, or the paho library would reread this packet forever. The task that
                     # watches the connection reports the error.
                     client.failure = error
-                    client.shut()
+                    client.shut_down_socket()
 
         return Inbox
 
@@ -272,10 +272,10 @@ class _Client(aiomqtt.Client):
             if sock.fileno() < 0:
                 return  # the connection was closed in the meantime
             try:
-                self._loop.add_writer(sock.fileno(), self._transfer, client.loop_write)
+                self._loop.add_writer(sock.fileno(), self._run_io_step, client.loop_write)
             except RuntimeError:  # uvloop has stopped polling the socket after a TCP reset
-                self.shut()
-                self._transfer(client.loop_write)
+                self.shut_down_socket()
+                self._run_io_step(client.loop_write)
 
         self._loop.call_soon_threadsafe(register)
 
@@ -289,7 +289,7 @@ class _Client(aiomqtt.Client):
             if isinstance(sock, socket.socket) and sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._client._loop_rc_handle(MQTTErrorCode.MQTT_ERR_CONN_LOST)
 
-    def _transfer(self, step: Callable[[], object]) -> None:
+    def _run_io_step(self, step: Callable[[], object]) -> None:
         """Run one of paho's I/O steps, and report an exception as a lost connection."""
         try:
             step()
@@ -297,14 +297,14 @@ class _Client(aiomqtt.Client):
             if not self._disconnected.done():
                 self._disconnected.set_exception(error)
 
-    def shut(self) -> None:
+    def shut_down_socket(self) -> None:
         """Shut down the socket, if any. paho then sees the end of the stream and cleans up."""
         if isinstance(sock := self._client.socket(), socket.socket):
             with contextlib.suppress(OSError):
                 sock.shutdown(socket.SHUT_RDWR)
 
-    async def cut(self) -> None:
+    async def break_connection(self) -> None:
         """Break the connection, if there is one, and wait until paho has cleaned up."""
-        self.shut()
+        self.shut_down_socket()
         if self._misc_task is not None:
             await asyncio.wait({self._misc_task}, timeout=CLOSE_TIMEOUT)

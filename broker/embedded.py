@@ -102,10 +102,10 @@ class EmbeddedBroker:
                 if self._kept is not None and self._kept.exists():
                     shutil.move(self._kept, run.directory / _STORE)
                 await run.start(self._write_config(binary, run), GOMAXPROCS=_go_threads())
-                await self._until_ready(run, timeout)
+                await self._wait_until_ready(run, timeout)
             except BaseException as error:
                 taken = isinstance(error, BrokerError) and "address already in use" in run.log.lower()
-                await run.end()
+                await run.stop_and_clean_up()
                 if taken and self._port:
                     raise _in_use(run.address) from None
                 if taken and attempts_left:
@@ -124,7 +124,7 @@ class EmbeddedBroker:
     async def stop(self) -> None:
         """Stop the server and remove its files. Safe to call twice or before ``start``."""
         if self._run is not None:
-            await self._run.end()
+            await self._run.stop_and_clean_up()
 
     async def restart(self, *, keep_store: bool = False) -> Address:
         """Restart the server on the same port, with the same users.
@@ -136,13 +136,13 @@ class EmbeddedBroker:
         """
         before = self._started
         self._port = before.address.port
-        await before.quit()
+        await before.kill_server()
         self._kept = before.directory / _STORE if keep_store else None
         try:
             return await self.start()
         finally:
             self._kept = None
-            await before.end()
+            await before.stop_and_clean_up()
 
     async def move(self) -> Path:
         """Restart the server in a different folder if possible, and return the folder that it now uses.
@@ -233,8 +233,8 @@ class EmbeddedBroker:
         _write_private(passwords, access.mosquitto_passwords(self._grants))
         return [binary, "-c", str(config)]
 
-    async def _until_ready(self, run: GuardedServer, timeout: float) -> None:
-        asking = asyncio.create_task(self._ask(run, timeout), name="embedded-broker-ready")
+    async def _wait_until_ready(self, run: GuardedServer, timeout: float) -> None:
+        asking = asyncio.create_task(self._connect_probe_user(run, timeout), name="embedded-broker-ready")
         try:
             either: set[asyncio.Future[Any]] = {asking, run.ended, run.unstored}
             await asyncio.wait(either, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
@@ -246,14 +246,14 @@ class EmbeddedBroker:
                 raise BrokerError(f"{self._server} cannot write its store: {run.unstored.result()}")
             if not asking.done():
                 raise BrokerError(
-                    f"{self._server} was not ready within {timeout:g} s; its log:\n{run.log_end}"
+                    f"{self._server} was not ready within {timeout:g} s; its log:\n{run.log_tail}"
                 )
             asking.result()
         finally:
             asking.cancel()
             await asyncio.gather(asking, return_exceptions=True)
 
-    async def _ask(self, run: GuardedServer, timeout: float) -> None:
+    async def _connect_probe_user(self, run: GuardedServer, timeout: float) -> None:
         """Retry connecting until the server accepts the probe user."""
         while self._member is not None and LED not in run.log:  # noqa: ASYNC110  # no event to await
             await asyncio.sleep(_ASK_AGAIN)

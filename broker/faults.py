@@ -39,7 +39,7 @@ class Rates:
     reorder: float = 0.0
     delay: tuple[float, float] = (0.0, 0.0)
 
-    def changed(self, **others: float | tuple[float, float] | None) -> Rates:
+    def with_overrides(self, **others: float | tuple[float, float] | None) -> Rates:
         """Return a copy with the given fault rates replaced. A rate passed as None keeps its
         current value.
         """
@@ -62,7 +62,7 @@ class Barrier:
     links: Collection[Link] = frozenset()
     side: Mapping[str, int] = field(default_factory=dict)
 
-    def stops(self, src: str, dst: str) -> bool:
+    def blocks_link(self, src: str, dst: str) -> bool:
         """Return whether messages from ``src`` to ``dst`` are blocked."""
         return (src, dst) in self.links or (
             bool(self.side) and self.side.get(src, -1) != self.side.get(dst, -1)
@@ -109,7 +109,7 @@ class FaultyLinks:
         if (
             self._standing[0] <= now < self._standing[1]
             and src != dst  # the echo of an agent's own message crosses no link
-            and any(b.start <= now < b.end and b.stops(src, dst) for b in self._barriers)
+            and any(b.start <= now < b.end and b.blocks_link(src, dst) for b in self._barriers)
         ):
             return ()
         slower = self._slow.get(src, 1.0)

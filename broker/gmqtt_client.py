@@ -77,7 +77,7 @@ class GmqttTransport(Transport):
                     f"{self.address}: connection lost before CONNACK: {reason}{hint}"
                 )
             self._client, self._link = client, client.link
-            self._link.on_lost = self._lost
+            self._link.on_lost = self._on_connection_lost
         except TimeoutError:
             raise BrokerUnreachable(f"{self.address}: no answer within {timeout:g} s") from None
         except OSError as error:
@@ -131,7 +131,7 @@ class GmqttTransport(Transport):
         link.on_lost = None
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT):
-                await link.goodbye()
+                await link.disconnect_cleanly()
         except TimeoutError:
             pass  # The broker has stopped reading, so the buffered messages are lost.
         finally:
@@ -141,7 +141,7 @@ class GmqttTransport(Transport):
         if self._link is not None:
             await self._link.abort()
 
-    def _lost(self, reason: str) -> None:
+    def _on_connection_lost(self, reason: str) -> None:
         for answer in self._client.awaited.values() if self._client is not None else ():
             if not answer.done():
                 answer.set_exception(BrokerUnreachable(f"{self.address}: connection lost: {reason}"))
@@ -164,10 +164,10 @@ class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
         if owner.address.user is not None:
             self.set_auth_credentials(owner.address.user, owner.address.password)
         self.awaited: dict[int, asyncio.Future[Sequence[int]]] = {}
-        self.on_subscribe = _Client._acknowledged
+        self.on_subscribe = _Client._on_suback
         self.link = _Link(self, owner.on_message)
 
-    def _acknowledged(self, mid: int, codes: Sequence[int], properties: object) -> None:
+    def _on_suback(self, mid: int, codes: Sequence[int], properties: object) -> None:
         answer = self.awaited.get(mid)
         if answer is not None and not answer.done():
             answer.set_result(codes)
@@ -190,7 +190,7 @@ class _Connection(MQTTConnection):  # type: ignore[misc]  # gmqtt ships no types
         """Abort the connection. gmqtt's version waits for a stalled broker to drain the write buffer."""
         if self._protocol.lost is None:
             silent = time.monotonic() - self._last_data_in >= 2 * self.keepalive
-            self._protocol._break("keep-alive timeout" if silent else "the client closed the connection")
+            self._protocol._fail_connection("keep-alive timeout" if silent else "the client closed the connection")
 
 
 class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
@@ -237,31 +237,31 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         if self._held:  # this data was read before pause_reading took effect
             self._incomplete += data
         else:
-            self._take(data)
+            self._process_input(data)
 
-    def _take(self, data: bytes) -> None:
+    def _process_input(self, data: bytes) -> None:
         # The on_message callback may publish replies. Send them as soon as this input is handled, instead of
         # in the next event loop iteration.
         self._reading = True
-        self._dispatch(data)
+        self._dispatch_packets(data)
         self._reading = False
         self.flush()
 
-    def _pause(self, rest: bytes) -> None:
+    def _defer_input(self, rest: bytes) -> None:
         """Defer the remaining input to the next event loop iteration, and pause reading until then."""
         self._incomplete += rest
         self._held = True
         if not self._transport.is_closing():
             self._transport.pause_reading()  # safe to call when reading is already paused
-        self._loop.call_soon(self._go_on)
+        self._loop.call_soon(self._resume_input)
 
-    def _go_on(self) -> None:
+    def _resume_input(self) -> None:
         if self.lost is not None:
             return
         data, self._held = bytes(self._incomplete), False
         self._incomplete.clear()
         try:
-            self._take(data)
+            self._process_input(data)
         except BaseException:
             # Close the connection, as the event loop does when data_received raises an exception.
             self._transport.abort()
@@ -269,7 +269,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         if not self._held and not self._transport.is_closing():
             self._transport.resume_reading()
 
-    def _dispatch(self, data: bytes) -> None:
+    def _dispatch_packets(self, data: bytes) -> None:
         """Pass complete MQTT packets to their handlers, at most ``TURN`` of them per call. Buffer the
         remaining bytes for a later call.
         """
@@ -298,17 +298,17 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
                     if data[body - 1] < 0x80:
                         break
                 else:
-                    return self._break("the broker sent a packet of impossible length")
+                    return self._fail_connection("the broker sent a packet of impossible length")
             stop = body + size
             if stop > end:
                 if size > PACKET_LIMIT:
-                    return self._break(
+                    return self._fail_connection(
                         f"the broker sent a packet of {size} bytes; the limit is {PACKET_LIMIT}"
                     )
                 self._expected = stop - start
                 break
             if not left:
-                return self._pause(data[start:])
+                return self._defer_input(data[start:])
             left -= 1
             kind = data[start]
             # Match a PUBLISH packet at QoS 0, retained or not. All subscriptions use QoS 0.
@@ -316,7 +316,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
                 text = body + 2
                 payload = text + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
                 if payload > stop:
-                    return self._break("the broker sent a malformed PUBLISH")
+                    return self._fail_connection("the broker sent a malformed PUBLISH")
                 on_message(data[text:payload].decode("utf-8", "replace"), data[payload:stop])
             else:
                 self._connection.put_package(Package(kind, data[body:stop]))
@@ -370,7 +370,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._out.append(bytes(data))
             self.flush()
 
-    async def goodbye(self) -> None:
+    async def disconnect_cleanly(self) -> None:
         """Send DISCONNECT after all queued messages, and wait until the broker closes the connection.
 
         Closing a socket with unread input resets the connection, and the broker would then discard its own
@@ -392,7 +392,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             if self.made:  # uvloop never calls connection_lost for a cancelled connection attempt
                 await self._closed
 
-    def _break(self, reason: str) -> None:
+    def _fail_connection(self, reason: str) -> None:
         self.lost = reason
         self._transport.abort()
 

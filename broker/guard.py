@@ -57,7 +57,7 @@ class ServerLog:
         self.over = False
         os.set_blocking(self.source, False)
 
-    def take(self) -> bool:
+    def read_chunk(self) -> bool:
         """Process one chunk of the server's output, and return whether any output was available.
 
         Reading only one chunk keeps a noisy server from blocking the guard's other work.
@@ -67,7 +67,7 @@ class ServerLog:
         except BlockingIOError:
             return False
         self.over = not text
-        self._keep(text)
+        self._append_to_log(text)
         *lines, self._rest = (self._rest + text).split(b"\n")
         self._rest = self._rest[:_LONGEST]
         for line in lines:
@@ -76,7 +76,7 @@ class ServerLog:
                 _tell("unstored " + said.decode(errors="replace")[:1000])
         return bool(text)
 
-    def _keep(self, text: bytes) -> None:
+    def _append_to_log(self, text: bytes) -> None:
         with contextlib.suppress(OSError):  # drop the output if the disk is full
             if self._size > LOG_LIMIT:
                 os.replace(self._path, f"{self._path}.before")
@@ -106,12 +106,12 @@ def main(directory: str, command: list[str]) -> None:
         while pid:
             ready, _, _ = select.select([0, wake] if log.over else [0, wake, log.source], [], [])
             if log.source in ready:
-                log.take()
+                log.read_chunk()
             asked = 0 in ready or bool(set(_signals(wake)) - {signal.SIGCHLD})
             code = _stop(pid, wake, log) if asked else _ended(pid)
             if code is not None:
                 pid = 0
-                while log.take():
+                while log.read_chunk():
                     pass
                 _tell(f"exit {code}")
         while os.read(0, 64):  # keep the log readable until the owner closes standard input
@@ -164,7 +164,7 @@ def _stop(pid: int, wake: int, log: ServerLog) -> int:
             end += GRACE
         # Keep draining the pipe, or a server that logs a lot during shutdown would block.
         if log.source in ready:
-            log.take()
+            log.read_chunk()
         _signals(wake)
     return code
 

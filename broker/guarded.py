@@ -58,7 +58,7 @@ class GuardedServer:
         return text
 
     @property
-    def log_end(self) -> str:
+    def log_tail(self) -> str:
         return self.log[-_LOG_QUOTED:].strip() or "(it printed nothing)"
 
     async def start(self, command: list[str], **environment: str) -> None:
@@ -93,20 +93,20 @@ class GuardedServer:
                 raise
         finally:
             os.close(end)
-        said = await self._hear()
+        said = await self._read_guard_line()
         if said[0] != "pid":
             raise BrokerError(f"cannot start the broker: {said[1]}")
         self.pid = int(said[1])
         self._watch = asyncio.create_task(self._watch_guard(), name="embedded-broker")
 
-    async def quit(self) -> None:
+    async def kill_server(self) -> None:
         """Kill the server and wait for its exit, but keep its directory."""
         if not self.ended.done():
             _kill(self.pid)
             async with asyncio.timeout(_STOP_TIMEOUT):
                 await asyncio.wait({self.ended})
 
-    async def end(self) -> None:
+    async def stop_and_clean_up(self) -> None:
         """Stop the server, wait for its exit and remove its directory."""
         if self._lifeline >= 0:
             _lifelines.discard(self._lifeline)
@@ -127,21 +127,21 @@ class GuardedServer:
                 self.ended.set_result("it was stopped")
 
     async def _watch_guard(self) -> None:
-        said, what = await self._hear()
+        said, what = await self._read_guard_line()
         while said == "unstored":
             if not self.unstored.done():
                 self.unstored.set_result(what)
-            said, what = await self._hear()
+            said, what = await self._read_guard_line()
         if self._lifeline < 0:
             reason = "it was stopped"
         elif said == "exit":
-            reason = f"it ended with exit code {what}; the end of its log:\n{self.log_end}"
+            reason = f"it ended with exit code {what}; the end of its log:\n{self.log_tail}"
         else:
             reason = "its guard process was killed"
             _kill(self.pid)
         self.ended.set_result(reason)
 
-    async def _hear(self) -> tuple[str, str]:
+    async def _read_guard_line(self) -> tuple[str, str]:
         """Read one (keyword, argument) line from the guard process. The keyword is empty at EOF."""
         assert self._guard is not None
         assert self._guard.stdout is not None

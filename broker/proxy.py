@@ -111,14 +111,14 @@ class Proxy:
     ) -> None:
         await self.stop()
 
-    def cut(self) -> None:
+    def break_connections(self) -> None:
         """Break every connection at once, as when a cable is pulled."""
         for end in list(self._ends):
             end.abort()
 
     # Connection handling
 
-    def _accepted(self, client: _End) -> None:
+    def _on_client_accepted(self, client: _End) -> None:
         self._ends.add(client)
         client.peer = _End(self, up=False)
         client.peer.peer = client
@@ -135,7 +135,7 @@ class Proxy:
         except OSError:  # this includes TimeoutError
             client.abort()
 
-    def _generator(self, client: Client, up: bool) -> random.Random:
+    def _create_rng(self, client: Client, up: bool) -> random.Random:
         # Keep a client's random generator across reconnections. A newly seeded generator would make each of
         # the client's connections start with the same packet losses.
         name = client.user if client.user is not None else client.client_id
@@ -171,7 +171,7 @@ class _End(asyncio.Protocol):
         self._transport = transport
         if self._up:
             transport.pause_reading()  # reading resumes once the broker is connected
-            self._proxy._accepted(self)
+            self._proxy._on_client_accepted(self)
         else:
             self._proxy._ends.add(self)
             if self.peer._closed:
@@ -183,7 +183,7 @@ class _End(asyncio.Protocol):
         out: list[bytes] = []
         try:
             for packet in self._splitter.feed(data):
-                self._treat(packet, out)
+                self._apply_fault_model(packet, out)
         except BadStream:
             self._proxy.counts["broken"] += 1
             self.abort()
@@ -192,7 +192,7 @@ class _End(asyncio.Protocol):
         if out:
             self.peer._write(b"".join(out))
 
-    def _treat(self, packet: bytes, out: list[bytes]) -> None:
+    def _apply_fault_model(self, packet: bytes, out: list[bytes]) -> None:
         """Ask the fault model what happens to a packet. Then append the packet to ``out`` for immediate
         sending, delay it or drop it.
         """
@@ -200,14 +200,14 @@ class _End(asyncio.Protocol):
         if kind == PUBLISH and not packet[0] & 0x06:
             proxy = self._proxy
             if self._rng is None:
-                self._rng = proxy._generator(self._client, self._up)
+                self._rng = proxy._create_rng(self._client, self._up)
             delays = proxy.fate(self._rng, self._client, self._up, topic_of(packet))
             proxy.counts["passed" if delays else "lost"] += 1
             if len(delays) > 1:
                 proxy.counts["repeated"] += 1
             for delay in delays:
                 if delay > 0:
-                    self._hold(packet, delay)
+                    self._delay_packet(packet, delay)
                 else:
                     out.append(packet)
             return
@@ -215,11 +215,11 @@ class _End(asyncio.Protocol):
             self._client = self.peer._client = client_of(packet)
         if kind == DISCONNECT and self._held:
             # DISCONNECT must not overtake delayed messages.
-            self._hold(packet, max(self._held)[0] - self._loop.time() + 1e-4)
+            self._delay_packet(packet, max(self._held)[0] - self._loop.time() + 1e-4)
         else:
             out.append(packet)
 
-    def _hold(self, packet: bytes, delay: float) -> None:
+    def _delay_packet(self, packet: bytes, delay: float) -> None:
         if self._held_bytes + len(packet) > HELD_BYTES:
             self._proxy.counts["overflow"] += 1
             return
@@ -235,9 +235,9 @@ class _End(asyncio.Protocol):
             if self._timer.when() <= due:
                 return
             self._timer.cancel()
-        self._timer = self._loop.call_at(due, self._release)
+        self._timer = self._loop.call_at(due, self._send_due_packets)
 
-    def _release(self) -> None:
+    def _send_due_packets(self) -> None:
         self._timer = None
         now, out = self._loop.time(), []
         while self._held and self._held[0][0] <= now:
@@ -266,13 +266,13 @@ class _End(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._closed = True
         self._proxy._ends.discard(self)
-        self.peer._drop_held()
+        self.peer._drop_delayed_packets()
         # Close the other side now, unless delayed packets remain. In that case it is closed after their
         # delivery.
         if not self._held:
             self.peer._close()
 
-    def _drop_held(self) -> None:
+    def _drop_delayed_packets(self) -> None:
         """Discard the delayed packets, because their receiver has disconnected."""
         self._held.clear()
         self._held_bytes = 0

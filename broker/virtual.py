@@ -107,9 +107,9 @@ class VirtualNetwork:
 
     def _send(self, src: str, client: VirtualClient, topic: str, payload: bytes) -> None:
         for delay in self._fate(self._rng, src, client.name, topic, self.now):
-            self.call_later(delay, lambda: self._arrive(client, topic, payload))
+            self.call_later(delay, lambda: self._deliver(client, topic, payload))
 
-    def _arrive(self, client: VirtualClient, topic: str, payload: bytes) -> None:
+    def _deliver(self, client: VirtualClient, topic: str, payload: bytes) -> None:
         if client.connected:
             self.delivered += 1
             client.on_message(topic, payload)

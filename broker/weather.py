@@ -41,23 +41,23 @@ class RandomDelivery:
     reorder: float = 0.0
     delay: tuple[float, float] | None = None
 
-    def delays(self, rng: random.Random) -> Sequence[float]:
+    def sample_delays(self, rng: random.Random) -> Sequence[float]:
         """Sample the delays of a message's delivered copies. An empty result is a loss."""
         if self.loss and rng.random() < self.loss:
             return ()
         copies = 1 + (self.duplicate > 0 and rng.random() < self.duplicate)
         if copies == 1 and self.delay is None and not self.reorder:
             return AT_ONCE
-        return [self._delay(rng) for _ in range(copies)]
+        return [self._sample_delay(rng) for _ in range(copies)]
 
-    def _delay(self, rng: random.Random) -> float:
+    def _sample_delay(self, rng: random.Random) -> float:
         late = rng.uniform(*self.delay) if self.delay is not None else 0.0
         if self.reorder and rng.random() < self.reorder:
             late += rng.uniform(*REORDER)
         return late
 
-    def everywhere(self, rng: random.Random, client: Client, up: bool, topic: str) -> Sequence[float]:
+    def sample_for_any_link(self, rng: random.Random, client: Client, up: bool, topic: str) -> Sequence[float]:
         """Sample the delivery delays of a message, using the same fault rates for every client and direction.
         Pass this method to the proxy as its delivery model.
         """
-        return self.delays(rng)
+        return self.sample_delays(rng)

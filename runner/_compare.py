@@ -273,7 +273,7 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
         # The Gini index needs each agent's utility for the allocation. Omit the index if this type of problem
         # cannot compute those utilities.
         with contextlib.suppress(NotImplementedError):
-            row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
+            row["gini"] = _gini(list(valued.environment.utilities_of_allocation(valued.game(), amounts).values()))
     return row | {
         "welfare": welfare,
         "rounds": result.rounds,

@@ -83,7 +83,7 @@ async def _play_here(
             stopped=stop.is_set,
             warn=chosen.warn,
             roll=roll,
-            happens=Journal(run_dir, chosen.warn).virtual_fault,
+            happens=Journal(run_dir, chosen.warn).log_virtual_fault,
         )
     playing = asyncio.create_task(asyncio.to_thread(play))
     try:

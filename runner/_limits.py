@@ -78,7 +78,7 @@ class Execution:
         """Return the execution that a run's ``Options`` or command-line arguments select."""
         if options.lockstep or options.virtual:
             return cls("lockstep" if options.lockstep else "virtual")
-        return cls("workers" if getattr(options, "workers", None) else "processes", options.hosts)
+        return cls("workers" if getattr(options, "threads_by_worker", None) else "processes", options.hosts)
 
 
 @dataclass(frozen=True, slots=True)

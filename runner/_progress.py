@@ -64,7 +64,7 @@ def watch_run(
         state = stack.enter_context(Progress(Console(stderr=True), agents, quiet=notebook, together=together))
 
         def describe() -> str:
-            return "; ".join(f"{name}: {text}" for name, text in state.facts().items())
+            return "; ".join(f"{name}: {text}" for name, text in state.panel_lines().items())
 
         line = stack.enter_context(contextlib.closing(_NotebookLine(describe()))) if notebook else None
 

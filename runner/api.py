@@ -249,7 +249,7 @@ def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
 
 def _require_importable(loaded: LoadedScenario) -> None:
     """Refuse code that is defined in the main script or in a notebook: other processes cannot import it."""
-    for name in (*loaded._own_classes(), str(getattr(loaded.spec.mechanism, "function", ""))):
+    for name in (*loaded._user_code_paths(), str(getattr(loaded.spec.mechanism, "function", ""))):
         if name.startswith("__main__:"):
             raise UserError(
                 f"{name}: the agents' processes cannot import the main script or a notebook; move it to a "
@@ -336,7 +336,7 @@ def finish(
     result = replace(result, notices=collector.notices)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
-        if loaded._own_classes():
+        if loaded._user_code_paths():
             from vicinal.runner.record._view import write_end
 
             write_end(run_dir, loaded, result, recorded)

@@ -52,7 +52,7 @@ class Bundle:
         """The SHA-256 of each file."""
         return {name: hashlib.sha256(data).hexdigest() for name, data in sorted(self.contents.items())}
 
-    def add(self, root: Path, path: Path) -> bytes:
+    def add_file(self, root: Path, path: Path) -> bytes:
         """Read a file into this snapshot, under its path relative to ``root``, and return its contents."""
         name = path.relative_to(root).as_posix()
         try:
@@ -61,7 +61,7 @@ class Bundle:
             raise invalid("include", f"{path}: {error.strerror}", "a readable file") from None
         return self.contents[name]
 
-    def list_edited(self) -> list[Path]:
+    def list_edited_files(self) -> list[Path]:
         """Return the files that have changed since they were collected."""
         return [p for name, p in self.paths.items() if p.is_file() and p.read_bytes() != self.contents[name]]
 
@@ -80,7 +80,7 @@ def collect(names: Iterable[str], folder: Path, include: Iterable[str] = ()) -> 
         for root, path in _expand(entry, [folder, *bundle.roots]):
             if (size := size + path.stat().st_size) > _MAX_DATA_BYTES:
                 raise invalid("include", f"got {shown(entry)}", "at most 64 MiB of files in all")
-            bundle.add(root, path)
+            bundle.add_file(root, path)
             if path.suffix == ".py":
                 module = ".".join(path.relative_to(root).with_suffix("").parts)
                 _add_modules(bundle, [module.removesuffix(".__init__")], folder)
@@ -121,7 +121,7 @@ def _add_modules(bundle: Bundle, pending: list[str], folder: Path) -> None:
         bundle.modules[module] = path
         if root not in bundle.roots:
             bundle.roots.append(root)
-        imports, strings = _scan(bundle.add(root, path), module if path.stem == "__init__" else parent)
+        imports, strings = _scan(bundle.add_file(root, path), module if path.stem == "__init__" else parent)
         pending += imports
         folders = [path.parent, *(path.parent / s for s in strings if os.path.isdir(path.parent / s))]
         for file in (place / s for place in folders for s in strings if "." in s):

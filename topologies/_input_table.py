@@ -113,19 +113,19 @@ def _read(network: NetworkFile, table: TableFile, timing: TimeOptions, notes: li
 
     histories = {member: _History(network, member) for member in network.graph}
     for k in sorted(range(len(rows)), key=timeline.times.__getitem__):
-        cells = rows[k].said | timeline.resolve_cells(k, texts[k])
-        histories[members[k]].add(rows[k].place, timeline.times[k], cells)
+        cells = rows[k].said | timeline.convert_time_cells(k, texts[k])
+        histories[members[k]].add_row(rows[k].place, timeline.times[k], cells)
     changes = [change for history in histories.values() for change in history.changes]
     for member, history in histories.items():
         if history.changes and (first := history.changes[0].time) > min(timeline.times):
-            notes.append(f"{member} is offline until its first row, at {timeline.format(first)}")
+            notes.append(f"{member} is offline until its first row, at {timeline.format_time(first)}")
     return InputTable(
         {
             member: history.pool or _create_empty_pool(network, member)
             for member, history in histories.items()
         },
         sorted(changes, key=lambda change: change.time),
-        timeline.read_end(),
+        timeline.read_end_time(),
         timeline.deadline,
         timeline.zone,
     )
@@ -237,7 +237,7 @@ class _History:
     _previous: tuple[str, Mapping[str, Any]] = ("", {})
     _valid: set[str] = field(default_factory=set)
 
-    def add(self, place: str, time: float, cells: Mapping[str, Any]) -> None:
+    def add_row(self, place: str, time: float, cells: Mapping[str, Any]) -> None:
         """Validate a row and append it to ``changes``. Raise ``Invalid`` if the input is invalid."""
         last = self.changes[-1] if self.changes else None
         if last is not None and last.time == time:
@@ -250,8 +250,8 @@ class _History:
         online = _SWITCH.get(fold(cells["online"])) if "online" in cells else last is None or last.online
         if online is None:
             raise invalid(f"{place}, column 'online'", f"got {shown(cells['online'])}", "yes or no")
-        with self._reporting(place):
-            values = self._merge({key: x for key, x in cells.items() if key not in _ROW_KEYS}, time)
+        with self._locate_errors(place):
+            values = self._merge_row({key: x for key, x in cells.items() if key not in _ROW_KEYS}, time)
             if self.pool is None:
                 self.pool, self._first = self.network.pool(self.member, values), self._cells
             if (text := json.dumps(values, sort_keys=True)) not in self._valid:
@@ -260,7 +260,7 @@ class _History:
             self._expires = InputUpdate.parse(own).expires or math.inf
         self.changes.append(InputChange(time, self.member, values | own, online))
 
-    def _merge(self, cells: Mapping[str, object], time: float) -> dict[str, object]:
+    def _merge_row(self, cells: Mapping[str, object], time: float) -> dict[str, object]:
         """Merge a row into the values from the member's earlier rows, and return the resulting private
         input.
         """
@@ -269,16 +269,16 @@ class _History:
         # "vehicle".
         kind = {key: fold(str(cells[key])) for key in cells.keys() & {adapter.kind_key}}
         cells = {**cells, **(kind if _list_keys(adapter) else {})}
-        kept = adapter.merge(self._nest(earlier), kind) if kind and earlier else None
+        kept = adapter.merge_input_update(self._nest_dotted_columns(earlier), kind) if kind and earlier else None
         self._cells = {
             name: value
             for name, value in earlier.items()
             if (kept is None or name.partition(".")[0] in kept)
             and not any(new.startswith(f"{name}.") or name.startswith(f"{new}.") for new in cells)
         } | dict(cells)
-        return self._nest(self._cells)
+        return self._nest_dotted_columns(self._cells)
 
-    def _nest(self, cells: Mapping[str, object]) -> dict[str, object]:
+    def _nest_dotted_columns(self, cells: Mapping[str, object]) -> dict[str, object]:
         """Convert dotted columns to lists and tables. Columns such as ``sigma.heat`` name a good."""
         values, goods = nested(cells), getattr(self.network.spec.environment, "names", None)
         for key, value in (
@@ -292,7 +292,7 @@ class _History:
         return values
 
     @contextlib.contextmanager
-    def _reporting(self, place: str) -> Iterator[None]:
+    def _locate_errors(self, place: str) -> Iterator[None]:
         try:
             yield
         except (InputError, ScenarioError, Invalid) as error:

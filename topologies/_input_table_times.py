@@ -91,7 +91,7 @@ class Timeline:
     Attributes:
         times: the Unix time of each row.
         zone: the zone of times without an offset; None is the local one.
-        deadline: the latest departure that ``resolve_cells`` has seen.
+        deadline: the latest departure that ``convert_time_cells`` has seen.
     """
 
     def __init__(
@@ -125,16 +125,16 @@ class Timeline:
         self.times = []
         for place, each in zip(self._places, written, strict=True):
             with _reporting(place):
-                self.times.append(each.resolve(day, self.zone))
+                self.times.append(each.to_unix_time(day, self.zone))
         if options.timezone is None and self.zone is None and any(each.zone is None for each in written):
             zone = datetime.fromtimestamp(min(self.times), UTC).astimezone()
             notes.append(f"times are read as local time ({zone:%Z}); --set {KEY}.timezone=ZONE changes that")
 
-    def format(self, time: float) -> str:
+    def format_time(self, time: float) -> str:
         """Return a Unix time as text, in the table's zone."""
         return f"{datetime.fromtimestamp(time, self.zone):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
 
-    def resolve_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, object]:
+    def convert_time_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, object]:
         """Return a copy of a row's cells in which dates and clock times are converted to Unix times.
 
         A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which
@@ -148,29 +148,29 @@ class Timeline:
             elif key == "arrive":
                 after = found.get("depart", after + DAY) - DAY - 1
             with _reporting(f"{self._places[row]}, column {key!r}"):
-                found[key] = self._place(parse_time(text, day_first=self._day_first), after)
+                found[key] = self._to_unix_time(parse_time(text, day_first=self._day_first), after)
         self.deadline = max(self.deadline, found.get("depart", -math.inf))
         return found
 
-    def read_end(self) -> float | None:
+    def read_end_time(self) -> float | None:
         """Return the Unix time of the option ``until``. A clock time without a date means its first
         occurrence after the table's earliest row.
         """
         if self._options.until is None:
             return None
         with _reporting(f"{KEY}.until"):
-            end = self._place(parse_time(self._options.until, day_first=self._day_first), min(self.times))
+            end = self._to_unix_time(parse_time(self._options.until, day_first=self._day_first), min(self.times))
             if end <= min(self.times):
-                raise TimeError(f"got {self.format(end)}", f"a time after {self.format(min(self.times))}")
+                raise TimeError(f"got {self.format_time(end)}", f"a time after {self.format_time(min(self.times))}")
         return end
 
-    def _place(self, written: WrittenTime, after: float) -> float:
+    def _to_unix_time(self, written: WrittenTime, after: float) -> float:
         """Convert a cell's time to Unix time. A clock time without a date means its first occurrence after
         the Unix time ``after``.
         """
         now = datetime.fromtimestamp(after, written.zone or self.zone)
         passed = written.seconds <= 3600 * now.hour + 60 * now.minute + now.second
-        return written.resolve(now.date() + timedelta(days=passed), self.zone)
+        return written.to_unix_time(now.date() + timedelta(days=passed), self.zone)
 
     def _parse_row(self, place: str, text: str, unit: int | None) -> WrittenTime:
         with _reporting(place):

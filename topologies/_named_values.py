@@ -39,11 +39,11 @@ class NamedValues:
         self.columns = _numbered(seen, 0) or _numbered(seen, 1) or seen
 
     @property
-    def ambiguous(self) -> bool:
+    def rows_differ_in_columns(self) -> bool:
         """Whether the agents' rows differ in their column names or in the order of those names."""
         return len({tuple(row) for row in self.rows.values()}) > 1
 
-    def match(self, agent: str, names: Sequence[str]) -> list[object]:
+    def ordered_row(self, agent: str, names: Sequence[str]) -> list[object]:
         """Return one agent's values as a list in the order of ``names``. If the table's columns are just
         numbered 0, 1, ..., match them by position instead of by name.
 
@@ -65,19 +65,19 @@ class NamedValues:
             raise invalid("utilities", f"{place}: no value for {listed(missing)}", expected)
         return [row[name] for name in names]
 
-    def match_all(self, names: Sequence[str] | None = None) -> dict[str, list[object]]:
+    def ordered_rows(self, names: Sequence[str] | None = None) -> dict[str, list[object]]:
         """Return each agent's values as a list in the order of ``names``. Without ``names``, use the order of
         the table's columns.
         """
-        matched = {agent: self.match(agent, names or self.columns) for agent in self.rows}
-        if not names and self.ambiguous:
+        matched = {agent: self.ordered_row(agent, names or self.columns) for agent in self.rows}
+        if not names and self.rows_differ_in_columns:
             if unnamed := [place for agent, place in self.places.items() if agent not in self.rows]:
                 got = f"{unnamed[0]}: values without names, and the other rows differ in their order"
                 raise invalid("utilities", got, "names in every row")
             self.notes.append(f"values were matched by name, in the order {listed(self.columns)}")
         return matched
 
-    def match_declared(self, section: dict[str, object], key: str) -> dict[str, list[object]]:
+    def rows_in_scenario_order(self, section: dict[str, object], key: str) -> dict[str, list[object]]:
         """Return each agent's values as a list in the scenario's order. ``section[key]`` is the scenario
         setting that lists the names, such as the goods, in that order.
 
@@ -86,12 +86,12 @@ class NamedValues:
         """
         declared = section.get(key)
         if isinstance(declared, list | tuple | dict):
-            return self.match_all([str(name) for name in declared])
+            return self.ordered_rows([str(name) for name in declared])
         if declared in (None, len(self.columns)):
             section[key] = self.columns
-        return self.match_all()
+        return self.ordered_rows()
 
-    def by_agent_id(self) -> NamedValues:
+    def with_agent_id_columns(self) -> NamedValues:
         """Return a copy of the table in which each column named after a graph node is renamed to that node's
         agent id.
         """
@@ -129,8 +129,8 @@ def match_goods(tables: dict[str, object], places: Mapping[str, str], goods: Seq
         if isinstance(value, dict)
     }
     named = NamedValues({at: table[key] for at, (table, key) in found.items()}, {at: at for at in found})
-    matched = named.match_all(goods)
-    if not goods and named.ambiguous:
+    matched = named.ordered_rows(goods)
+    if not goods and named.rows_differ_in_columns:
         got = f"the goods {listed(named.columns)} appear in different orders"
         raise invalid("utilities", got, "one order in every row, or capacities={name: amount}")
     for at, (table, key) in found.items():

@@ -129,7 +129,7 @@ def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides
         adapter = _create_adapter(path, data, timing, pooled=shares is not None)
         capacities = {} if shares is None else adapter.list_capacities()
         fallback = None if shares is None else _read_fallback(shares, adapter)
-        graph, terms, step = adapter.network.graph, adapter.describe_terms(), adapter.step
+        graph, terms, step = adapter.network.graph, adapter.public_settings(), adapter.step
     try:
         config = NetworkConfig(
             name=str(adapter.spec.name),
@@ -182,7 +182,7 @@ def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, poo
         if key in section:
             raise invalid(f"environment.{key}", "given", PRIVATE)
     written = copy.deepcopy(section)
-    kind.complete(section, environment, pooled=pooled)
+    kind.fill_required_keys(section, environment, pooled=pooled)
     spec, graph, directed = scenario._resolve_public(data, path.parent)
     if spec.synchrony.mode != "rounds":
         raise invalid("synchrony.mode", f"got {shown(spec.synchrony.mode)}", '"rounds" in a standing network')
@@ -192,7 +192,7 @@ def _create_adapter(path: Path, data: dict[str, Any], timing: _Decisions, *, poo
     adapter = kind(
         PublicNetwork(written, data, spec, graph, path.parent, timing.interval, guard, timing.step, pooled)
     )
-    adapter.check_public()
+    adapter.check_public_settings()
     return adapter
 
 

@@ -58,9 +58,9 @@ class OwnerPool(Pool):
         if isinstance(source, str | os.PathLike):
             where, folder, source = str(source), Path(source).parent, scenario.read(Path(source))[1]
         try:
-            with self._reporting():
+            with self._as_input_errors():
                 self.base: dict[str, Any] = _to_json(_describe(member, source))
-                self._classes = adapter.list_classes(member, self.base)
+                self._classes = adapter.list_user_code(member, self.base)
                 for key, name in self._classes.items():
                     if isinstance(source, Mapping) and not name.startswith("__main__:"):
                         custom.find_in(folder, key, name)
@@ -69,26 +69,26 @@ class OwnerPool(Pool):
             raise ScenarioError(f"{where}: {error}") from None
 
     def check_input(self, update: Mapping[str, Any]) -> Mapping[str, Any]:
-        with self._reporting():
+        with self._as_input_errors():
             if not isinstance(update, Mapping):
                 raise invalid("input", f"got {shown(update)}", "a JSON object with the keys to change")
             if not update:
                 return self._checked
-            values = self._adapter.merge(self.base, _to_json(update))
-            self._refuse_code(values)
+            values = self._adapter.merge_input_update(self.base, _to_json(update))
+            self._refuse_new_user_code(values)
             return self._adapter.read_input(self._member, values, self._fallback)
 
-    def prepare(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
         try:
-            return self._adapter.create_bid(self._member, dict(checked), occasion)
+            return self._adapter.create_mechanism_run(self._member, dict(checked), occasion)
         except (Invalid, ValueError, ArithmeticError, utilities.UtilityError) as error:
             raise NoDecision(f"the input cannot be used: {error}") from error
 
-    def _refuse_code(self, values: Mapping[str, object]) -> None:
+    def _refuse_new_user_code(self, values: Mapping[str, object]) -> None:
         """Raise ``Invalid`` if an update of the private input names a class or function that the base
         input does not. Also raise it if the update would pass a new string to the user's code.
         """
-        classes = self._adapter.list_classes(self._member, values)
+        classes = self._adapter.list_user_code(self._member, values)
         for key, name in classes.items():
             if self._classes.get(key) != name:
                 raise invalid(
@@ -102,7 +102,7 @@ class OwnerPool(Pool):
                     raise invalid(key_path(keys), f"got {shown(text)}", expected)
 
     @contextlib.contextmanager
-    def _reporting(self) -> Iterator[None]:
+    def _as_input_errors(self) -> Iterator[None]:
         """Convert validation errors to a one-line ``InputError`` that names the keys of the member's input
         instead of scenario keys.
         """
@@ -116,10 +116,10 @@ class OwnerPool(Pool):
             raise InputError(f"{type(error).__name__}: {error}{locate(error)}") from error
         else:
             return
-        lines = list(dict.fromkeys(map(self._rename, problems)))
+        lines = list(dict.fromkeys(map(self._format_input_problem, problems)))
         raise InputError(". ".join(lines[:_MOST_PROBLEMS])) from None
 
-    def _rename(self, problem: Problem) -> str:
+    def _format_input_problem(self, problem: Problem) -> str:
         """Format a validation error for a member's input. Remove the prefix of the error's key that
         locates the agent's entry in a scenario, such as ``utilities.agents.NAME``.
         """

@@ -57,7 +57,7 @@ def import_current(name: str, folder: Path) -> Bundle:
     loaded = {key: sys.modules[key] for key in modules if _is_reloadable(key)}
     outdated = {key for key, path in modules.items() if _drop_outdated_bytecode(path)}
     edited = (
-        before.list_edited()
+        before.list_edited_files()
         or any(key in loaded and modules[key] not in _contents for key in outdated)
         or any(_contents.get(p, bundle.contents[k]) != bundle.contents[k] for k, p in bundle.paths.items())
         or any(_stamps.get((name, p), _stamp(p)) != _stamp(p) for p in bundle.mentioned.values())

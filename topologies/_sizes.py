@@ -64,7 +64,7 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     if graph is not None:
         size = measure_size(graph, {})
     else:
-        size = spec.topology._count() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
+        size = spec.topology._estimate_size() if isinstance(spec.topology, GraphGenerator) else ProblemSize()
     environment = plugins.environment(spec.environment.kind)
     if not is_outdated(environment, "estimate_problem_size", ("graph", "build")):
         size = environment.estimate_problem_size(spec, size)

@@ -55,7 +55,7 @@ class WrittenTime:
     seconds: float
     zone: tzinfo | None = None
 
-    def resolve(self, day: date, zone: tzinfo | None) -> float:
+    def to_unix_time(self, day: date, zone: tzinfo | None) -> float:
         """Return the Unix time, using the given day and zone if the cell has none. A ``zone`` of None
         means local time.
 

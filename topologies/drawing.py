@@ -109,17 +109,17 @@ def _picture(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
     columns = min(width, round(2.4 * rows) + 3 * longest)
     places = circle(len(nodes)) if round_ else stress(nx.floyd_warshall_numpy(plain, nodes))
     canvas = Canvas(columns, rows)
-    spots = dict(zip(nodes, canvas.spread(places, longest), strict=True))
+    spots = dict(zip(nodes, canvas.place_nodes(places, longest), strict=True))
     for a, b in plain.edges:
-        canvas.line(spots[a], spots[b])
+        canvas.draw_line(spots[a], spots[b])
     for node, label in zip(nodes, labels, strict=True):
-        canvas.label(spots[node], label)
+        canvas.draw_label(spots[node], label)
     if not directed:
-        return canvas.lines()
+        return canvas.render_lines()
     for a, b in graph.edges:
         if not graph.has_edge(b, a):
-            canvas.arrow(spots[a], spots[b])
-    return [*canvas.lines(), "", "i → j: i listens to j; no arrow: both ways"]
+            canvas.draw_arrowhead(spots[a], spots[b])
+    return [*canvas.render_lines(), "", "i → j: i listens to j; no arrow: both ways"]
 
 
 def _matrix(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
@@ -180,7 +180,7 @@ class Canvas:
         self._dots = np.zeros((rows, columns), int)
         self._text: dict[Spot, str] = {}
 
-    def spread(self, places: Places, label: int) -> list[Spot]:
+    def place_nodes(self, places: Places, label: int) -> list[Spot]:
         """Return a character cell for each node's (x, y) position. The layout is scaled to fill the canvas
         and leaves room for the nodes' labels.
 
@@ -196,10 +196,10 @@ class Canvas:
         taken: list[Spot] = []
         for x, y in unit:
             wish = (round(label / 2 + 1 + x * wide), round(y * high))
-            taken.append(self._free(wish, taken, label))
+            taken.append(self._nearest_free_cell(wish, taken, label))
         return taken
 
-    def _free(self, wish: Spot, taken: list[Spot], label: int) -> Spot:
+    def _nearest_free_cell(self, wish: Spot, taken: list[Spot], label: int) -> Spot:
         def clear(spot: Spot) -> bool:
             return all(spot[1] != row or abs(spot[0] - column) > label + 1 for column, row in taken)
 
@@ -208,7 +208,7 @@ class Canvas:
         )
         return next((spot for spot in near if clear(spot)), wish)
 
-    def line(self, start: Spot, end: Spot) -> None:
+    def draw_line(self, start: Spot, end: Spot) -> None:
         """Draw a dotted line between the centres of two cells."""
         x0, y0, x1, y1 = 2 * start[0] + 0.5, 4 * start[1] + 1.5, 2 * end[0] + 0.5, 4 * end[1] + 1.5
         steps = int(max(abs(x1 - x0), abs(y1 - y0))) + 1
@@ -217,13 +217,13 @@ class Canvas:
         ):
             self._dots[y // 4, x // 2] |= _DOTS[y % 4][x % 2]
 
-    def label(self, spot: Spot, text: str) -> None:
+    def draw_label(self, spot: Spot, text: str) -> None:
         """Write text centred on a cell, with a space on each side to separate it from lines."""
         start = spot[0] - (len(text) + 1) // 2
         for offset, letter in enumerate(f" {text} "):
             self._text[start + offset, spot[1]] = letter
 
-    def arrow(self, start: Spot, end: Spot) -> None:
+    def draw_arrowhead(self, start: Spot, end: Spot) -> None:
         """Draw an arrowhead on the line from ``start`` to ``end``, just before the label at its end."""
         steps = 4 * max(abs(end[0] - start[0]), abs(end[1] - start[1]), 1)
         for part in np.linspace(1, 0, steps):
@@ -237,7 +237,7 @@ class Canvas:
                 self._text[spot] = _ARROWS[round(turn * 8) % 8]
                 return
 
-    def lines(self) -> list[str]:
+    def render_lines(self) -> list[str]:
         """Return the canvas as lines of text, without trailing spaces."""
         return [
             "".join(

@@ -108,7 +108,7 @@ class UtilityFamily(Section):
     drawn: ClassVar[tuple[str, ...]] = ()
 
     @model_validator(mode="after")
-    def _one_way(self) -> UtilityFamily:
+    def _check_sampled_or_given(self) -> UtilityFamily:
         for key in (*self.drawn, "seed"):
             if getattr(self, "agents", None) is not None and (value := getattr(self, key)) is not None:
                 value = value.model_dump() if isinstance(value, Uniform) else value

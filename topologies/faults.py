@@ -67,7 +67,7 @@ class Crash(Section):
     ] = 1.0
 
     @property
-    def seconds(self) -> float:
+    def downtime(self) -> float:
         """The downtime in seconds, which is infinite for a permanent crash."""
         return math.inf if self.down == "forever" else self.down
 
@@ -174,7 +174,7 @@ class Storm(Section):
 
     @field_validator("lasts")
     @classmethod
-    def _lasting(cls, value: tuple[float, float]) -> tuple[float, float]:
+    def _validate_duration(cls, value: tuple[float, float]) -> tuple[float, float]:
         if value[0] <= 0:
             raise PydanticCustomError("range", "not a range of durations")
         return value
@@ -203,12 +203,12 @@ class Faults(Section):
     storm: Storm | None = Field(default=None, description="a table with `between` and counts by kind")
 
     @property
-    def lasting(self) -> bool:
+    def has_random_link_faults(self) -> bool:
         """Whether random message loss, duplication, reordering or delay is configured for any link."""
         return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link)
 
     @model_validator(mode="after")
-    def _loss_ends(self) -> Faults:
+    def _check_total_loss_ends(self) -> Faults:
         if self.loss == 1 and self.until is None:
             raise PydanticCustomError(
                 "crossed",
@@ -313,7 +313,7 @@ def standstill(events: Iterable[AnyEvent]) -> float:
 
 def ends(event: AnyEvent) -> float:
     """Return the time at which an event ends, which is infinite for a permanent crash."""
-    lasts = event.seconds if isinstance(event, Crash) else getattr(event, "down", 0.0)
+    lasts = event.downtime if isinstance(event, Crash) else getattr(event, "down", 0.0)
     return float(event.at + lasts + getattr(event, "lasts", 0.0))
 
 

@@ -82,15 +82,15 @@ def load(
         unstated = utilities is None and kind is not None and lacks_utilities(data, kind)
         link_ids, shared = dict[str, str](), dict[str, Any]()
         if capacities is not None and isinstance(section, dict):
-            shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
+            shared = (kind or Environment()).shared_capacity_settings(_amounts(capacities), list(nodes or ()))
             # If the capacities are a pandas Series, use its labels as the names of goods. Do not use them
             # to name network links, because they may be invalid as link ids.
             if kind is not None and "capacities" in shared:
-                shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
+                shared = kind.shared_capacity_settings(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if kind is not None and "links" in shared:
                 link_ids = assign_link_ids(_amounts(capacities), nodes or {}, notes)
                 amounts = {link_ids[str(name)]: x for name, x in _amounts(capacities).items()}
-                shared = kind.shared(amounts, list(nodes or ()))
+                shared = kind.shared_capacity_settings(amounts, list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
                 # Some [environment] keys give both a resource's capacity and the agents that use it. Reject
                 # the `capacities` argument if it would overwrite such a key.

@@ -41,7 +41,7 @@ class GraphGenerator(Section):
 
     is_directed: ClassVar[bool] = False
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         """Generate the graph. The same parameters and seed always give the same graph.
 
         Raises:
@@ -49,7 +49,7 @@ class GraphGenerator(Section):
         """
         raise NotImplementedError
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         """Return lower bounds on the graph's size without generating it. By default, assume that the graph
         has only as many edges as a tree.
 
@@ -72,7 +72,7 @@ class BinaryTree(DeterministicGenerator):
     generator: Literal["binary-tree"]
     agents: Agents
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return _full_tree(2, self.agents)
 
 
@@ -83,10 +83,10 @@ class Tree(DeterministicGenerator):
     agents: Agents
     branching: int = Field(ge=1, description="a whole number >= 1")
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return _size(self.agents, self.agents - 1, min(self.branching, self.agents - 1))
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return _full_tree(self.branching, self.agents)
 
 
@@ -97,7 +97,7 @@ class RandomTree(GraphGenerator):
     agents: Agents
     seed: Seed = None
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         sequence = np.random.default_rng(seed).integers(0, self.agents, self.agents - 2)
         return nx.from_prufer_sequence(sequence.tolist())
 
@@ -112,11 +112,11 @@ class ErdosRenyi(GraphGenerator):
     p: Probability
     seed: Seed = None
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         expected = self.p * self.agents * (self.agents - 1) / 2
         return _size(self.agents, int(expected - 6 * expected**0.5))
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         alone = self.agents * (1 - self.p) ** (self.agents - 1)
         if alone > HOPELESS:
             raise _wrong(
@@ -138,15 +138,15 @@ class SmallWorld(GraphGenerator):
     p: float = Field(ge=0, le=1, description="a probability in [0, 1]")
     seed: Seed = None
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         if self.neighbours >= self.agents:
             raise _wrong("neighbours", self.neighbours, f"fewer than agents = {self.agents}")
         edges = self.agents * (self.neighbours // 2)
         _check_size("neighbours", self.neighbours, edges)
         return _size(self.agents, edges)
 
-    def draw(self, seed: int) -> nx.Graph:
-        self._count()
+    def generate(self, seed: int) -> nx.Graph:
+        self._estimate_size()
         return _connected(
             lambda s: nx.watts_strogatz_graph(self.agents, self.neighbours, self.p, seed=s), seed, "p", self.p
         )
@@ -160,15 +160,15 @@ class ScaleFree(GraphGenerator):
     links: int = Field(default=2, ge=1, description="a whole number >= 1")
     seed: Seed = None
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         if self.links >= self.agents:
             raise _wrong("links", self.links, f"fewer than agents = {self.agents}")
         edges = (self.agents - self.links) * self.links
         _check_size("links", self.links, edges)
         return _size(self.agents, edges)
 
-    def draw(self, seed: int) -> nx.Graph:
-        self._count()
+    def generate(self, seed: int) -> nx.Graph:
+        self._estimate_size()
         return nx.barabasi_albert_graph(self.agents, self.links, seed=seed)
 
 
@@ -182,10 +182,10 @@ class RandomRegular(GraphGenerator):
     degree: int = Field(default=3, ge=2, description="a whole number >= 2")
     seed: Seed = None
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return _size(self.agents, self.agents * self.degree // 2)
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         if self.degree >= self.agents or self.degree * self.agents % 2:
             raise _wrong(
                 "degree",
@@ -203,7 +203,7 @@ class Ring(DeterministicGenerator):
     generator: Literal["ring"]
     agents: Agents
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return nx.cycle_graph(self.agents)
 
 
@@ -213,7 +213,7 @@ class Path(DeterministicGenerator):
     generator: Literal["path"]
     agents: Agents
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return nx.path_graph(self.agents)
 
 
@@ -223,10 +223,10 @@ class Star(DeterministicGenerator):
     generator: Literal["star"]
     agents: Agents
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return _size(self.agents, self.agents - 1, self.agents - 1)
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return nx.star_graph(self.agents - 1)
 
 
@@ -236,10 +236,10 @@ class Complete(DeterministicGenerator):
     generator: Literal["complete"]
     agents: FewAgents
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return _size(self.agents, self.agents * (self.agents - 1) // 2)
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return nx.complete_graph(self.agents)
 
 
@@ -250,10 +250,10 @@ class Grid(DeterministicGenerator):
     rows: Side
     columns: Side
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return _size(self.rows * self.columns, 2 * self.rows * self.columns - self.rows - self.columns)
 
-    def draw(self, seed: int) -> nx.Graph:
+    def generate(self, seed: int) -> nx.Graph:
         return nx.convert_node_labels_to_integers(
             nx.grid_2d_graph(self.rows, self.columns), ordering="sorted"
         )
@@ -268,10 +268,10 @@ class DirectedRing(GraphGenerator):
     chords: int = Field(default=0, ge=0, description="a whole number >= 0")
     seed: Seed = None
 
-    def _count(self) -> ProblemSize:
+    def _estimate_size(self) -> ProblemSize:
         return ProblemSize(self.agents, min(self.agents + self.chords, self.agents * (self.agents - 1)), 1)
 
-    def draw(self, seed: int) -> nx.DiGraph:
+    def generate(self, seed: int) -> nx.DiGraph:
         n, most = self.agents, self.agents * (self.agents - 2)
         if self.chords > most:
             raise _wrong("chords", self.chords, f"at most {most} with agents = {n}")

@@ -59,7 +59,7 @@ def build_graph(
         return graph, directed
     else:
         own = getattr(topology, "seed", None)
-        drawn = topology.draw(seed if own is None else own)
+        drawn = topology.generate(seed if own is None else own)
         nodes, directed = agent_ids(drawn.number_of_nodes()), topology.is_directed
         edges = [(nodes[a], nodes[b]) for a, b in drawn.edges]
         _check_nodes(nodes, "topology")

@@ -21,7 +21,7 @@ def leavers(events: Sequence[AnyEvent]) -> dict[str, str]:
     for event in events:
         if isinstance(event, Leave):
             found.update(dict.fromkeys(event.agents, "left"))
-        elif isinstance(event, Crash) and event.seconds == math.inf:
+        elif isinstance(event, Crash) and event.downtime == math.inf:
             for agent in event.agents:
                 found.setdefault(agent, "died")
     return found
@@ -83,7 +83,7 @@ def _problems(
     late: dict[str, float] = {}
     for k, event in enumerate(events):
         key = f"faults.event[{k}]"
-        if isinstance(event, Crash) and event.seconds == math.inf and not goes_on:
+        if isinstance(event, Crash) and event.downtime == math.inf and not goes_on:
             yield Problem(
                 f"{key}.down",
                 f"got {shown(event.down)}",

@@ -180,7 +180,7 @@ class Learning(Section):
     )
 
     @model_validator(mode="after")
-    def _window(self) -> Learning:
+    def _check_window(self) -> Learning:
         if self.dynamics == "k-period" and self.k is None:
             raise crossed("k", None, 'a whole number >= 1 of rounds, because learning.dynamics = "k-period"')
         if self.dynamics != "k-period" and self.k is not None:
@@ -202,7 +202,7 @@ class Synchrony(Section):
     )
 
     @model_validator(mode="after")
-    def _belongs(self) -> Synchrony:
+    def _check_keys_match_mode(self) -> Synchrony:
         if self.mode == "rounds" and self.tick is not None:
             raise crossed("tick", self.tick, 'no such key, because synchrony.mode = "rounds"')
         return self
@@ -257,7 +257,7 @@ class Broker(Section):
 
     @field_validator("url")
     @classmethod
-    def _mqtt(cls, value: str | None) -> str | None:
+    def _validate_url(cls, value: str | None) -> str | None:
         if value is not None:
             parts = urlsplit(value)
             try:
@@ -283,7 +283,7 @@ class Recovery(Section):
     capacity: Literal["whole", "members"] | None = Field(default=None, description='"whole" or "members"')
 
     @model_validator(mode="after")
-    def _belongs(self) -> Recovery:
+    def _check_keys_consistent(self) -> Recovery:
         if self.on_down == "wait" and "grace" in self.model_fields_set:
             raise crossed("grace", self.grace, 'no such key, because recovery.on_down = "wait"')
         return self
@@ -333,5 +333,5 @@ class Scenario(Section):
 
     @model_validator(mode="before")
     @classmethod
-    def _mechanism_follows(cls, data: object) -> object:
+    def _fill_default_plugins(cls, data: object) -> object:
         return with_mechanism(data) if isinstance(data, dict) else data

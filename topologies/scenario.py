@@ -86,7 +86,7 @@ class LoadedScenario:
         """The folders from which agents import the user's modules; empty if the scenario names none."""
         return (
             tuple(dict.fromkeys(str(folder.resolve()) for folder in self._code_folders))
-            if self._own_classes()
+            if self._user_code_paths()
             else ()
         )
 
@@ -103,16 +103,16 @@ class LoadedScenario:
     @cached_property
     def _bundle(self) -> Bundle:
         """The user's modules and data files."""
-        return collect(self._own_classes(), self.path.parent, self.spec.include or ())
+        return collect(self._user_code_paths(), self.path.parent, self.spec.include or ())
 
     @property
-    def _stand_in(self) -> Mechanism | None:
+    def _placeholder_mechanism(self) -> Mechanism | None:
         """A placeholder mechanism that lets a stored run be displayed without importing the user's code. It
         is None for a normally loaded scenario.
         """
         return None
 
-    def _own_classes(self) -> tuple[str, ...]:
+    def _user_code_paths(self) -> tuple[str, ...]:
         """Return all ``module:name`` paths that the scenario refers to."""
         spec = self.spec
         own = [spec.utilities.class_] if isinstance(spec.utilities, CustomFamily) else []
@@ -337,7 +337,7 @@ def resolve(
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
-        if notices := custom._register(loaded._own_classes(), loaded._bundle):
+        if notices := custom._register(loaded._user_code_paths(), loaded._bundle):
             graph.graph["notes"] = [*loaded.notes, *(f"{path}: {notice}" for notice in notices)]
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")

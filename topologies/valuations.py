@@ -108,7 +108,7 @@ def draw_utilities(
         case LogCoshFamily():
             return _log_coshes(section, draw)
         case CustomFamily():
-            given = section.agents if section.agents is not None else draw.arguments(section.parameters or {})
+            given = section.agents if section.agents is not None else draw.custom_class_arguments(section.parameters or {})
             return custom.utilities(section, given, draw.goods, draw.bound, folder)
 
 
@@ -134,7 +134,7 @@ class _Draw:
         self.agents, self.shape = agents, (len(agents), self.goods)
         self._section, self._rng = section, rng
 
-    def numbers(self, key: str, default: Rule) -> NDArray[np.float64]:
+    def parameter_array(self, key: str, default: Rule) -> NDArray[np.float64]:
         """Return the utility parameter ``key`` as an array with one row per agent and one column per good.
         The scenario may give it per agent, as a distribution to sample, or as a constant.
         """
@@ -152,11 +152,11 @@ class _Draw:
             return self._rng.uniform(*own.uniform, self.shape)
         return np.broadcast_to(np.array(self._one_per_good(own, f"utilities.{key}")), self.shape)
 
-    def normals(self) -> NDArray[np.float64]:
+    def sample_normal_matrices(self) -> NDArray[np.float64]:
         """Sample a K x K matrix of standard normal numbers for each agent, where K is the number of goods."""
         return self._rng.standard_normal((*self.shape, self.goods))
 
-    def arguments(self, rules: Mapping[str, object]) -> dict[str, dict[str, object]]:
+    def custom_class_arguments(self, rules: Mapping[str, object]) -> dict[str, dict[str, object]]:
         """Return each agent's arguments for a custom utility class. An argument given as a distribution is
         sampled once per good, and the others are copied.
         """
@@ -178,7 +178,7 @@ class _Draw:
             raise invalid(key, f"got {len(value)} numbers", expected)
         return list(value)
 
-    def blame(self, key: str, wrong: Mapping[str, str], expected: str) -> Invalid:
+    def parameter_error(self, key: str, wrong: Mapping[str, str], expected: str) -> Invalid:
         """Build the error for invalid values of the utility parameter ``key``. ``wrong`` maps each affected
         agent to a description of its value.
 
@@ -199,7 +199,7 @@ class _Draw:
             return invalid(f"utilities.{key}.uniform", got, expected)
         return invalid(f"utilities.{key}", f"gives agent {agent} {seen}{more}", expected)
 
-    def specs(self, family: str, **columns: NDArray[np.float64]) -> Specs:
+    def build_specs(self, family: str, **columns: NDArray[np.float64]) -> Specs:
         """Return each agent's utility, from parameter arrays with one row per agent."""
         lists = {key: column.tolist() for key, column in columns.items()}
         return {
@@ -235,8 +235,8 @@ def _mixed(
 
 def _quadratics(section: QuadraticFamily, draw: _Draw) -> Specs:
     eta = draw.eta
-    theta = draw.numbers("theta", Uniform(uniform=(-eta / 2, -1 / (2 * eta))))
-    sigma = draw.numbers("sigma", Uniform(uniform=(10.0, 20.0)))
+    theta = draw.parameter_array("theta", Uniform(uniform=(-eta / 2, -1 / (2 * eta))))
+    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
 
     def allowed(value: float) -> bool:
         return inside(-2 * value, draw.bound) or (value == 0.0 and draw.bound == math.inf)
@@ -247,8 +247,8 @@ def _quadratics(section: QuadraticFamily, draw: _Draw) -> Specs:
         if (value := next((value for value in row if not allowed(value)), None)) is not None
     }
     if wrong:
-        raise draw.blame("theta", wrong, rule(draw.bound))
-    return draw.specs("quadratic", theta=theta, sigma=sigma)
+        raise draw.parameter_error("theta", wrong, rule(draw.bound))
+    return draw.build_specs("quadratic", theta=theta, sigma=sigma)
 
 
 def _forms(section: QuadraticFormFamily, draw: _Draw) -> Specs:
@@ -256,26 +256,26 @@ def _forms(section: QuadraticFormFamily, draw: _Draw) -> Specs:
     if section.agents is not None:
         hessians = np.array([_square(section.agents[a].hessian, draw.goods, a) for a in draw.agents])
     else:
-        curvature = draw.numbers("curvature", Uniform(uniform=(1 / eta, eta)))
-        normals = draw.normals()
+        curvature = draw.parameter_array("curvature", Uniform(uniform=(1 / eta, eta)))
+        normals = draw.sample_normal_matrices()
         hessians = np.array([rotated(*of_agent) for of_agent in zip(curvature, normals, strict=True)])
-    sigma = draw.numbers("sigma", Uniform(uniform=(10.0, 20.0)))
+    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
     wrong = {}
     for agent, hessian in zip(draw.agents, hessians, strict=True):
         values = np.linalg.eigvalsh(-hessian).tolist()
         if not (inside(values[0], draw.bound) and inside(values[-1], draw.bound)):
             wrong[agent] = f"curvatures (eigenvalues of -H) from {values[0]!r} to {values[-1]!r}"
     if wrong:
-        raise draw.blame(key, wrong, rule(draw.bound))
-    return draw.specs("quadratic-form", hessian=hessians, sigma=sigma)
+        raise draw.parameter_error(key, wrong, rule(draw.bound))
+    return draw.build_specs("quadratic-form", hessian=hessians, sigma=sigma)
 
 
 def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
     eta = draw.eta
-    low = draw.numbers("low", Uniform(uniform=(1 / eta, 1.0)))
-    high = draw.numbers("high", Uniform(uniform=(1.0, eta)))
-    sigma = draw.numbers("sigma", Uniform(uniform=(10.0, 20.0)))
-    centre, width = draw.numbers("centre", 0.0), draw.numbers("width", 1.0)
+    low = draw.parameter_array("low", Uniform(uniform=(1 / eta, 1.0)))
+    high = draw.parameter_array("high", Uniform(uniform=(1.0, eta)))
+    sigma = draw.parameter_array("sigma", Uniform(uniform=(10.0, 20.0)))
+    centre, width = draw.parameter_array("centre", 0.0), draw.parameter_array("width", 1.0)
     rows = list(zip(draw.agents, low.tolist(), high.tolist(), width.tolist(), strict=True))
     for key, seen, expected in (
         ("width", {a: f"width = {min(w)!r}" for a, _, _, w in rows if min(w) <= 0}, "a width > 0"),
@@ -309,8 +309,8 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
         ),
     ):
         if seen:
-            raise draw.blame(key, seen, expected)
-    return draw.specs("log-cosh", low=low, high=high, sigma=sigma, centre=centre, width=width)
+            raise draw.parameter_error(key, seen, expected)
+    return draw.build_specs("log-cosh", low=low, high=high, sigma=sigma, centre=centre, width=width)
 
 
 def rotated(curvature: NDArray[np.float64], normals: NDArray[np.float64]) -> list[list[float]]:

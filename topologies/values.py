@@ -72,7 +72,7 @@ class Uniform(Section):
 
     @field_validator("uniform")
     @classmethod
-    def _ordered(cls, value: tuple[float, float]) -> tuple[float, float]:
+    def _check_ordered(cls, value: tuple[float, float]) -> tuple[float, float]:
         if value[0] > value[1] or not math.isfinite(value[1] - value[0]):
             raise PydanticCustomError("range", "not a range")
         return value

@@ -50,7 +50,7 @@ def proved(step: Step, tolerance: float) -> bool:
     of the optimum. The agents use the same test.
     """
     largest = max(share.allocation for share in step.shares.values())
-    return all(c.holds(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())
+    return all(c.proves_accuracy(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())
 
 
 def main() -> None:

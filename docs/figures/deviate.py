@@ -46,8 +46,8 @@ def main() -> None:
         point = report.points[1]
         say(
             f"{source} {agent} ({words}): fixed {point.held[agent]:+.3g}, "
-            f"learning {report.total(point.gains):+.3g}, "
-            f"others {report.total(point.gains, deviators=False):+.3g}; {point.learning.how}"
+            f"learning {report.total_gain(point.gains):+.3g}, "
+            f"others {report.total_gain(point.gains, deviators=False):+.3g}; {point.learning.how}"
         )
     say("\nthe most that a committed shift gains, agent a01 of a binary tree, seed 1, c = N")
     for mechanism, source in (("private", "summary-tree-31"), ("public", "public-tree-31")):
@@ -91,7 +91,7 @@ def show(report: DeviationReport) -> None:
     for p in report.points:
         (i,) = report.agents
         middle = f" {p.naive[i]:+.3g} |" if report.naive else ""
-        others = report.total(p.gains, deviators=False)
+        others = report.total_gain(p.gains, deviators=False)
         held, learning = f"{p.held[i]:+.3g}", f"{p.gains[i]:+.3g}"
         say(f"| {p.size:g} | {held} | {learning} |{middle} {others:+.3g} | {p.learning.welfare:.6g} |")
 

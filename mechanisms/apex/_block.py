@@ -71,7 +71,7 @@ class _Vote:
         self._terms, self._beta = terms, beta = terms_of(rules, len(parts))
         rows = [normalised(typed_input(parts[i].private)["scores"]) for i in trees]
         self._voters = VoterArrays(rows, rules["rule"], terms, beta)
-        self._schedule = Schedule(terms.rounds, terms.lag, self._trees[0].depth, terms.patient)
+        self._schedule = Schedule(terms.rounds, terms.lag, self._trees[0].depth, terms.warm_up_rounds)
         self._mark = beginning(json.dumps(rescale(rules), sort_keys=True))
         self._levels: list[list[AgentId]] = [[] for _ in range(self._schedule.depth + 1)]
         for i, tree in trees.items():
@@ -82,28 +82,28 @@ class _Vote:
         schedule, voters, unit, depth = self._schedule, self._voters, self._terms.unit, self._schedule.depth
         facts = _facts(self._trees[0], unit * self._beta)
         count = len(self._index)
-        for step in range(schedule.steps):
+        for step in range(schedule.total_steps):
             measured = None if step else {name: np.full(count, x) for name, x in facts.items()}
-            if (t := schedule.at(step, 2 * depth)) is not None:
+            if (t := schedule.round_started_before(step, 2 * depth)) is not None:
                 self._mark = following(self._mark, t, voters.totals[t])
-                measured = {f"chance.{k}": np.full(count, x) for k, x in enumerate(voters.settle(t))}
+                measured = {f"chance.{k}": np.full(count, x) for k, x in enumerate(voters.charge_voters(t))}
                 measured |= {"bid": unit * voters.bids[t] / UNIT, "charge": unit * voters.charges[t]}
-            if schedule.at(step, 0) is not None:
-                voters.bid()
+            if schedule.round_started_before(step, 0) is not None:
+                voters.compute_bids()
             senders: list[AgentId] = []
             for hops in range(1, depth + 1):
-                if schedule.at(step, depth - hops) is not None:
+                if schedule.round_started_before(step, depth - hops) is not None:
                     senders += self._levels[hops]
-            says = MemberMessages(self._index, partial(self._message, step, measured))
+            says = MemberMessages(self._index, partial(self._build_message, step, measured))
             measure: _Measure = dict if measured is None else measured.copy
             # In the first message round (step 0), pass no separate measurements. The progress display reads
             # that round's constants from the messages instead.
             yield BlockMessages("apex", says, senders, _measure=measure if step else None)
-        return self._results()
+        return self._build_results()
 
-    def _message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:
+    def _build_message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:
         tree, voters, to = self._trees[k], self._voters, {}
-        up, down = (self._schedule.at(step, tree.depth + hops) for hops in (-tree.hops, tree.hops))
+        up, down = (self._schedule.round_started_before(step, tree.depth + hops) for hops in (-tree.hops, tree.hops))
         if up is not None and tree.parent is not None:
             subtree = [k]
             for member in subtree:
@@ -114,7 +114,7 @@ class _Vote:
             (None if down is None else voters.totals[down], self._mark, None), to, "apex", record=record
         )
 
-    def _results(self) -> dict[AgentId, ApexResult]:
+    def _build_results(self) -> dict[AgentId, ApexResult]:
         voters, terms, beta = self._voters, self._terms, self._beta
         summed = WaveTotals(voters.totals, self._mark, None)
         build = _result_builder(self._rules, self._trees[0], summed)

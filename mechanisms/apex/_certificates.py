@@ -1,4 +1,4 @@
-"""Bound the gain from deviating for many voters at once; see ``SmoothVotingMenu.certificate`` for the bound.
+"""Bound the gain from deviating for many voters at once; see ``SmoothVotingMenu.bound_deviation_gain`` for the bound.
 
 A voter's certificate has the same bits whether it is computed alone or in a batch. The code therefore uses
 only element-wise operations and sums within one voter's data, and no matrix products.
@@ -55,16 +55,16 @@ def certify(
     if not revised:
         for k, had in enumerate(realised):
             menu = VotingMenu(totals, np.multiply.outer(bids[k], reported[k]), beta)
-            yield menu.certificate(true[k] / UNIT, had, budget, terms.cap)
+            yield menu.bound_deviation_gain(true[k] / UNIT, had, budget, terms.cap)
         return
     for first in range(0, len(bids), size):
         batch = slice(first, first + size)
         menus = _Menus(totals, bids[batch], reported[batch], true[batch] / UNIT, beta)
-        bid, utility, cost = menus.spend(budget, np.median(bids[batch], axis=1) / UNIT)
+        bid, utility, cost = menus.find_affordable_bids(budget, np.median(bids[batch], axis=1) / UNIT)
         bound = (utility + (budget - cost) / bid - realised[batch]) / terms.rounds
         capped = bid > terms.cap
         bid[capped] = terms.cap
-        utility[capped] = menus.evaluate(capped, bid[capped])[0]
+        utility[capped] = menus.utility_and_charge(capped, bid[capped])[0]
         fields = np.column_stack(((utility - realised[batch]) / terms.rounds, bound, bid))
         fields[~true[batch].any(axis=1)] = 0.0
         yield from (Certificate(*row) for row in fields.tolist())
@@ -82,7 +82,7 @@ class _Menus:
         self._others, self._true, self._beta = others, true[:, :, None], beta
         self._log_sums = np.log(np.exp(others).sum(axis=1))
 
-    def evaluate(
+    def utility_and_charge(
         self, voters: slice | NDArray[np.bool_ | np.intp], bid: Vector
     ) -> tuple[Vector, Vector, Vector]:
         """Return the total utility, the total charge and the charge's derivative with respect to the bid.
@@ -99,7 +99,7 @@ class _Menus:
         costs = self._beta * (self._log_sums[voters] - top - np.log(whole)) + bid[:, None] * mean
         return mean.sum(axis=1), costs.sum(axis=1), variance.sum(axis=1) * bid / self._beta
 
-    def spend(self, budget: float, guess: Vector) -> tuple[Vector, Vector, Vector]:
+    def find_affordable_bids(self, budget: float, guess: Vector) -> tuple[Vector, Vector, Vector]:
         """Return each voter's largest affordable constant bid, and the total utility and total charge that
         result from this bid.
 
@@ -108,11 +108,11 @@ class _Menus:
         """
         low, high = np.full(len(guess), LOWEST), np.full(len(guess), VotingMenu.highest)
         best = high.copy()
-        utility, cost, _ = self.evaluate(np.arange(len(guess)), best)
+        utility, cost, _ = self.utility_and_charge(np.arange(len(guess)), best)
         active = np.flatnonzero(cost > budget)
         bid, steps = np.clip(guess, low, high)[active], 0
         while active.size:
-            utility[active], spent, slope = self.evaluate(active, bid)
+            utility[active], spent, slope = self.utility_and_charge(active, bid)
             best[active], cost[active] = bid, spent
             low[active] = below = np.where(spent <= budget, bid, low[active])
             high[active] = above = np.where(spent <= budget, high[active], bid)

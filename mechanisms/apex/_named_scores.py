@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 def match_alternatives(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
     """Return each agent's scores as a list in the order of ``environment.alternatives``."""
-    return table.match_declared(section, "alternatives")
+    return table.rows_in_scenario_order(section, "alternatives")
 
 
 def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
     """Return each agent's scores as a list in the order of ``environment.items``."""
-    return table.match_declared(section, "items")
+    return table.rows_in_scenario_order(section, "items")
 
 
 def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
@@ -39,5 +39,5 @@ def match_partners(section: dict[str, Any], table: NamedValues) -> dict[str, lis
     if isinstance(section.get("side"), list):
         section["side"] = [table.ids.get(str(name), str(name)) for name in section["side"]]
         first = set(section["side"])
-    scores = table.by_agent_id()
-    return {i: scores.match(i, [j for j in agents if (j in first) != (i in first)]) for i in scores.rows}
+    scores = table.with_agent_id_columns()
+    return {i: scores.ordered_row(i, [j for j in agents if (j in first) != (i in first)]) for i in scores.rows}

@@ -40,12 +40,12 @@ def differences(
 
     Certificates are slow to recompute and are compared only if ``thorough``.
     """
-    terms, mark = replay.terms, replay.mark()
+    terms, mark = replay.terms, replay.expected_hash()
     number, budget = chance(bytes.fromhex(mark), rules["draw"]), terms.unit * terms.budget * terms.rounds
     for agent in replay.agents:
         result = results[agent]
         exact = {
-            "drawn": replay.drawn(agent, number),
+            "drawn": replay.sample_outcome(agent, number),
             "certified": replay.certified,
             "agents": len(replay.agents),
             "play_rounds": terms.rounds,
@@ -55,14 +55,14 @@ def differences(
         # Map each field to its expected value and the scale for its relative error. Probabilities and
         # normalised utilities range from 0 to 1, so their scale is 1.
         close: dict[str, tuple[Any, float]] = {
-            "allocation": (replay.lottery(agent).tolist(), 1.0),
-            "utility": (replay.utility(agent), 1.0),
-            "spent": (terms.unit * replay.spent(agent), budget),
+            "allocation": (replay.mean_lottery(agent).tolist(), 1.0),
+            "utility": (replay.mean_utility(agent), 1.0),
+            "spent": (terms.unit * replay.total_charge(agent), budget),
             "budget": (budget, budget),
             "beta": (terms.unit * replay.beta, rules["budget"]),
         }
         if thorough:
-            certificate = replay.certificate(agent)
+            certificate = replay.bound_deviation_gain(agent)
             close["regret"], close["bound"] = (certificate.regret, 1.0), (certificate.bound, 1.0)
             close["best"] = terms.unit * certificate.bid, rules["budget"]
         reported: Mapping[str, Any] = result  # looked up by the names above

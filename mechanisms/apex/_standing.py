@@ -26,21 +26,21 @@ class ScoresAdapter(StandingAdapter):
     input_keys: ClassVar[Mapping[str, str]] = {"environment.scores": "scores", "environment.alone": "alone"}
     lottery_rule = "draw"
 
-    def check_public(self) -> None:
-        self._placeholders = self.build(self.spec)
+    def check_public_settings(self) -> None:
+        self._placeholders = self.build_private_inputs(self.spec)
 
-    def name_allocation(self, member: str) -> Sequence[str]:
-        names = self._name_scores(member)
+    def allocation_entry_names(self, member: str) -> Sequence[str]:
+        names = self._list_score_names(member)
         return [*names, "alone"] if "sides" in self._placeholders[member] else names
 
-    def _name_scores(self, member: str) -> Sequence[str]:
+    def _list_score_names(self, member: str) -> Sequence[str]:
         public = self._placeholders[member]
         return list(public["sides"][member in public["sides"][0]] if "sides" in public else public["names"])
 
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         public = self._placeholders[member]
         check_keys(values, ["scores"], ["alone"] if "sides" in public else [])
-        names, scores = self._name_scores(member), values["scores"]
+        names, scores = self._list_score_names(member), values["scores"]
         if isinstance(scores, dict):
             check_keys(scores, names, within="scores")
             scores = [scores[name] for name in names]
@@ -48,7 +48,7 @@ class ScoresAdapter(StandingAdapter):
             raise invalid("scores", f"got {shown(scores)}", f"one number for each of {listed(names)}")
         table = {i: own["scores"] for i, own in self._placeholders.items()} | {member: scores}
         alone = {"environment.alone": {member: values["alone"]}} if "alone" in values else {}
-        return self.build(self.vary({"environment.scores": table, **alone}))[member]
+        return self.build_private_inputs(self.scenario_with_changes({"environment.scores": table, **alone}))[member]
 
 
 class OptimiserAdapter(CustomAdapter):

@@ -47,13 +47,13 @@ class VoterArrays:
         # The sum and the number of the charges that the bidding rule has processed.
         self._spent, self._counted = np.zeros(len(rows)), 0
 
-    def bid(self) -> None:
+    def compute_bids(self) -> None:
         """Start the next round: compute every voter's bid, and the bid-weighted sum of their utilities."""
         t = len(self.totals)
-        self.bids[t] = [budget.bid() for budget in self._budgets] or self._root_bids(t)
+        self.bids[t] = [budget.next_bid() for budget in self._budgets] or self._bids_by_root_rule(t)
         self.totals.append(tuple((self.rows @ self.bids[t]).tolist()))
 
-    def settle(self, t: int) -> list[float]:
+    def charge_voters(self, t: int) -> list[float]:
         """Charge every voter for round ``t``, and return that round's lottery.
 
         Raises:
@@ -72,13 +72,13 @@ class VoterArrays:
         self.charges[t] = np.where(charges > 0.0, charges, 0.0)
         self.utilities[t] = sum_columns(self.rows / UNIT * chance)
         for k, budget in enumerate(self._budgets):
-            budget.charged(self.charges.item(t, k), self.utilities.item(t, k))
+            budget.record_charge(self.charges.item(t, k), self.utilities.item(t, k))
         return lottery
 
-    def _root_bids(self, t: int) -> Vector:
+    def _bids_by_root_rule(self, t: int) -> Vector:
         """Return the bids of round ``t`` under the rule ``Root``, reduced to fit the remaining tokens."""
         terms, beta = self._terms, self._beta
-        budget, lag = terms.budget * terms.rounds, terms.lag_of(t)
+        budget, lag = terms.budget * terms.rounds, terms.feedback_delay(t)
         if t - lag >= self._counted:
             charge = self.charges[self._counted]
             self._spent += charge

@@ -74,12 +74,12 @@ class Decision(Protocol[Known]):
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Known]:
         """Exchange the data needed before the first bid, and return it as plain values."""
 
-    def begin(
+    def run_bidding(
         self, tree: ConvergecastResult, known: Known, resume: Snapshot | None
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds, and return the aggregate of all agents' bids for each round."""
 
-    def end(self, tree: ConvergecastResult, known: Known, summed: WaveTotals) -> ApexResult:
+    def build_result(self, tree: ConvergecastResult, known: Known, summed: WaveTotals) -> ApexResult:
         """Compute the agent's result from ``summed``, the aggregated bids of every round."""
 
 
@@ -99,7 +99,7 @@ def deciding(
         known, inner = (yield from decision.set_up(tree)), None
     else:
         tree, known, inner = ConvergecastResult.unpack(resume[0]), resume[1], resume[2]
-    play, before = decision.begin(tree, known, inner), (tree.pack(), known)
+    play, before = decision.run_bidding(tree, known, inner), (tree.pack(), known)
     # Drive the bidding generator by hand instead of using `yield from`. The generator's restart snapshots
     # lack the spanning tree and the data exchanged before bidding, and this loop must add them.
     say = next(play)
@@ -110,7 +110,7 @@ def deciding(
         try:
             say = play.send(heard)
         except StopIteration as stop:
-            return decision.end(tree, known, stop.value)
+            return decision.build_result(tree, known, stop.value)
 
 
 def drawn(lottery: Sequence[float], number: float) -> int:

@@ -101,7 +101,7 @@ class SmoothVotingMenu:
         """Return the number of rounds."""
         raise NotImplementedError
 
-    def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
+    def lotteries_and_charges(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
         """Return each round's lottery and the agent's charge, if the agent reports the utilities ``row`` and
         bids ``bid``.
 
@@ -109,29 +109,29 @@ class SmoothVotingMenu:
         """
         raise NotImplementedError
 
-    def affordable(self, row: Vector, budget: float) -> float:
+    def largest_affordable_bid(self, row: Vector, budget: float) -> float:
         """Return the largest bid that the agent can afford in every round if it reports the utilities
         ``row``.
         """
         low, high = LOWEST, self.highest
-        if float(self.reporting(row, high)[1].sum()) <= budget:
+        if float(self.lotteries_and_charges(row, high)[1].sum()) <= budget:
             return high
         for _ in range(self.halvings):
             middle = math.sqrt(low * high)
-            low, high = (middle, high) if self.reporting(row, middle)[1].sum() <= budget else (low, middle)
+            low, high = (middle, high) if self.lotteries_and_charges(row, middle)[1].sum() <= budget else (low, middle)
         return low
 
-    def worth(self, row: Vector, bid: float, true: Vector, budget: float) -> float:
+    def utility_of_report(self, row: Vector, bid: float, true: Vector, budget: float) -> float:
         """Return the agent's true utility per round from a possibly false report and a constant bid.
 
         The agent reports the utilities ``row``, and bids ``bid`` until its budget runs out.
         """
-        lottery, costs = self.reporting(row, bid)
+        lottery, costs = self.lotteries_and_charges(row, bid)
         paid = np.cumsum(costs) <= budget * (1.0 + ROUNDING)
-        lottery[~paid] = self.reporting(row, 0.0)[0][~paid]
+        lottery[~paid] = self.lotteries_and_charges(row, 0.0)[0][~paid]
         return float((lottery @ true).mean())
 
-    def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
+    def bound_deviation_gain(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
         """Return bounds on the utility per round that the agent could have gained by deviating. The upper
         bound follows from weak duality.
 
@@ -147,11 +147,11 @@ class SmoothVotingMenu:
         rounds = len(self)
         if not row.any():
             return Certificate(0.0, 0.0, 0.0)
-        bid = self.affordable(row, budget)
-        lottery, costs = self.reporting(row, bid)
+        bid = self.largest_affordable_bid(row, budget)
+        lottery, costs = self.lotteries_and_charges(row, bid)
         dual = float((lottery @ row).sum()) + (budget - float(costs.sum())) / bid
         allowed = min(bid, cap)
-        best = float((self.reporting(row, allowed)[0] @ row).sum())
+        best = float((self.lotteries_and_charges(row, allowed)[0] @ row).sum())
         return Certificate((best - had) / rounds, (dual - had) / rounds, allowed)
 
 
@@ -174,7 +174,7 @@ class VotingMenu(SmoothVotingMenu):
         """Return the number of rounds."""
         return len(self._others)
 
-    def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
+    def lotteries_and_charges(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
         """Return each round's lottery and the voter's charge, if the voter reports the utilities ``row`` and
         bids ``bid``.
 

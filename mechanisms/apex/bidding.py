@@ -221,7 +221,7 @@ class BiddingRules:
         cap, start: the highest bid and the first bid.
         eta: the initial step size; None selects the rule's default.
         half, power: the step after t charges is eta / (1 + t/half)^power.
-        lag: after the warm-up (``patient``), a bid uses only charges that are at least this many rounds old.
+        lag: after the warm-up (``warm_up_rounds``), a bid uses only charges that are at least this many rounds old.
         unit: the number of tokens that count as 1 in budget, cap, start, bids and charges.
         damped: whether the step is at most budget / bid. Otherwise, when many agents want one item, all
             losers raise their bids exponentially and overshoot its price before each has won once.
@@ -239,17 +239,17 @@ class BiddingRules:
     damped: bool = False
 
     @property
-    def patient(self) -> int:
+    def warm_up_rounds(self) -> int:
         """The number of warm-up rounds. In these rounds, an agent waits for the previous round's result
         before it bids.
         """
         return min(PATIENT, self.rounds // ONE_IN) if self.lag > 1 else 0
 
-    def lag_of(self, round_: int) -> int:
+    def feedback_delay(self, round_: int) -> int:
         """Return the feedback delay for this round's bid. A delay of k means that the agent may use only
         charges from at least k rounds earlier.
         """
-        return 1 if round_ <= self.patient else self.lag
+        return 1 if round_ <= self.warm_up_rounds else self.lag
 
 
 class TokenBudget:
@@ -294,14 +294,14 @@ class TokenBudget:
         """The sum of all charges, correctly rounded."""
         return math.fsum(self.charges)
 
-    def bid(self) -> int:
+    def next_bid(self) -> int:
         """Return the next round's bid as a fixed-point integer, in which ``UNIT`` stands for one token.
 
         Raises:
             ValueError: if the rule returns NaN.
         """
         terms, t = self._terms, len(self.bids)
-        budget, lag = terms.budget * terms.rounds, terms.lag_of(t)
+        budget, lag = terms.budget * terms.rounds, terms.feedback_delay(t)
         if t - lag >= self._counted:
             counting = self._counted
             charge = self.charges[counting]
@@ -339,7 +339,7 @@ class TokenBudget:
         self._most.append(self._ceiling(whole / UNIT))
         return whole
 
-    def charged(self, charge: float, utility: float) -> None:
+    def record_charge(self, charge: float, utility: float) -> None:
         """Record the agent's charge and utility for one round. Calls must be in round order."""
         self.charges.append(charge)
         self.utilities.append(utility)

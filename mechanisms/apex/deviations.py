@@ -43,7 +43,7 @@ class ApexDeviations(DeviationModel):
         again = resolve(self._again)(game.rules, own, bids)
 
         def held(agent: str) -> Payoff:
-            return lambda strategy, round_: again.payoff(
+            return lambda strategy, round_: again.deviation_payoff(
                 agent, strategy if isinstance(strategy, ApexStrategy) else ApexStrategy(0.0)
             )
 

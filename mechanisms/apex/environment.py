@@ -71,7 +71,7 @@ class Alternatives(Environment):
         """Return the agent's expected utility of a lottery. Its favourite alternative has utility 1."""
         return float(np.dot(normalised(typed_input(own)["scores"]), amounts)) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
         return "[environment.scores]  private; each agent's score for each alternative", {
             "scores": typed_input(own)["scores"]
@@ -187,7 +187,7 @@ class Items(Environment):
     kind = "items"
     standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
-    shared = later("vicinal.mechanisms.apex._named_scores:name_capacities")
+    shared_capacity_settings = later("vicinal.mechanisms.apex._named_scores:name_capacities")
     capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
     why_indivisible = later("vicinal.mechanisms.apex._partitions:INDIVISIBLE")
     agent_table = "environment.scores"
@@ -240,7 +240,7 @@ class Items(Environment):
         row = normalised(typed_input(own)["scores"])
         return float(np.dot(row, amounts[: len(row)])) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
         return "[environment.scores]  sent to all agents before the first bid", {
             "scores": typed_input(own)["scores"]
@@ -316,7 +316,7 @@ class Partners(Environment):
         known = float(np.dot(row, amounts[: len(row)]))
         return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's scores, for display."""
         shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
         return (
@@ -344,6 +344,6 @@ def _assigned(game: Game) -> Amounts:
     row = np.argsort(column)
     seats = {i: market.seats[i] for i in agents}
     return {
-        i: market.by_outcome(i, ones[(column if side == 0 else row)[k]]).tolist()
+        i: market.lottery_in_outcome_order(i, ones[(column if side == 0 else row)[k]]).tolist()
         for i, (side, k) in seats.items()
     }

@@ -65,34 +65,34 @@ class Replay(Protocol):
     beta: float
     certified: int
 
-    def drawn(self, agent: str, number: float) -> int:
+    def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's final outcome, given a uniform random number in [0, 1)."""
 
-    def utility(self, agent: str) -> float:
+    def mean_utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
 
-    def identical(self) -> list[list[str]]:
+    def identical_groups(self) -> list[list[str]]:
         """Return the groups of identical agents. All agents in a group must get the same lottery."""
 
-    def mark(self) -> str:
+    def expected_hash(self) -> str:
         """Return the hash of the rules and of every round's aggregated bids. Every agent must report it."""
 
-    def lottery(self, agent: str) -> Vector:
+    def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean lottery over outcomes."""
 
-    def spent(self, agent: str) -> float:
+    def total_charge(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
 
-    def certificate(self, agent: str) -> Certificate:
+    def bound_deviation_gain(self, agent: str) -> Certificate:
         """Return the bounds on an agent's gain from deviating."""
 
-    def misreported(self, agent: str, tries: int, seed: int) -> float:
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
         """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round."""
 
-    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return the utility per round that an agent would have had with this strategy."""
 
-    def best(self) -> float:
+    def optimal_welfare(self) -> float:
         """Return the largest possible sum of utilities."""
 
 
@@ -105,7 +105,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, object]:
     Returns:
         allocation, drawn: each agent's lottery, and the outcome sampled from it.
         utilities, spent, regrets, bounds: each agent's reported values. Its favourite has utility 1.
-        regret, bound: the maxima of ``regrets`` and ``bounds``. ``certificate`` equals ``bound``.
+        regret, bound: the maxima of ``regrets`` and ``bounds``. ``bound_deviation_gain`` equals ``bound``.
         utility, least_utility: the mean and the minimum of ``utilities``.
         welfare, optimal_welfare: the actual and the largest possible sum of utilities.
         overspent: the largest overspending, as a fraction of the budget.
@@ -120,7 +120,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, object]:
         max_gain: the limit of ``bound``, which follows from the rules alone; None if there is none.
         inequality, unequal: the largest difference between the lotteries of two identical agents, and their
             ids; None if equal treatment is not checked.
-        delta, price_scale, support: for items, ``AssignmentReplay.equilibrium`` of the largest component.
+        delta, price_scale, support: for items, ``AssignmentReplay.compare_with_equilibrium`` of the largest component.
         gain, excess: the largest gain per round among ``tried`` misreports, and the largest excess of a gain
             over its agent's certificate. Both are None if no search was made.
     """
@@ -165,7 +165,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, object]:
         )
         for part in run.finished_components
     ]
-    found["optimal_welfare"] = math.fsum(one.best() for one in played)
+    found["optimal_welfare"] = math.fsum(one.optimal_welfare() for one in played)
     found["differing"] = [i for one in played for i in _differing(one, results)]
     errors = (error for one in played for error in differences(one, results, rules, run.thorough))
     found["mistaken"], mistake = max(errors, key=lambda error: error[0], default=(0.0, None))
@@ -174,15 +174,15 @@ def judge(run: FinishedRun, again: Play) -> dict[str, object]:
     # agents with different bids need not get the same lottery.
     if is_revised(rules) and ":" not in rules["rule"]:
         found["inequality"], found["unequal"] = max(_inequalities(played), default=(None, None))
-    if hasattr(played[0], "equilibrium"):
-        found |= played[0].equilibrium()
+    if hasattr(played[0], "compare_with_equilibrium"):
+        found |= played[0].compare_with_equilibrium()
     if run.thorough and not (found["mistake"] or found["differing"] or alarms):
         found |= _misreported(played)
     return found
 
 
 def _differing(again: Replay, results: Mapping[str, ApexResultData]) -> list[str]:
-    mark = again.mark()
+    mark = again.expected_hash()
     return [i for i in again.agents if results[i]["mark"] != mark]
 
 
@@ -194,7 +194,7 @@ def _terms(run: FinishedRun, agents: int) -> BiddingRules:
 
 
 def _gain_limit(rules: ApexRules, terms: BiddingRules) -> float | None:
-    """Return the largest gain per round from deviating that the ``certificate`` check accepts, or None if the
+    """Return the largest gain per round from deviating that the ``bound_deviation_gain`` check accepts, or None if the
     rules set no meaningful limit.
     """
     if "max_gain" in rules:
@@ -224,8 +224,8 @@ def _inequalities(played: Sequence[Replay]) -> Iterator[tuple[float, list[str]]]
     same outcome, and the ids of these two agents.
     """
     for one in played:
-        for group in one.identical():
-            lotteries = np.array([one.lottery(agent) for agent in group])
+        for group in one.identical_groups():
+            lotteries = np.array([one.mean_lottery(agent) for agent in group])
             chances = lotteries[:, np.ptp(lotteries, axis=0).argmax()]
             order = np.argsort(chances, kind="stable")
             yield float(np.ptp(chances)), [group[order[0]], group[order[-1]]]
@@ -254,7 +254,7 @@ def _misreported(played: Sequence[Replay]) -> dict[str, object]:
     every = [(one, i) for one in played for i in one.agents]
     looked = every[:: max(1, -(-len(every) * LEAST // TRIES))]
     tries = -(-TRIES // len(looked))
-    gains = [(one.misreported(i, tries, 0), one.certificate(i).bound) for one, i in looked]
+    gains = [(one.best_misreport_gain(i, tries, 0), one.bound_deviation_gain(i).bound) for one, i in looked]
     return {
         "gain": max(gain for gain, _ in gains),
         "excess": max(gain - bound for gain, bound in gains),

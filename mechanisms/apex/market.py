@@ -46,7 +46,7 @@ class AssignmentRound:
         column, row: (n,) the column of each row, and the row of each column.
         row_prices: (n, n) the price of column j for row i, in units of 1 / WEIGHT tokens.
         column_prices: (n, n) the price of row i for column j, at [i, j].
-        pools: as returned by ``AssignmentMarket.pools``.
+        pools: as returned by ``AssignmentMarket.equal_treatment_groups``.
     """
 
     column: Integers
@@ -111,10 +111,10 @@ class AssignmentMarket:
         # Convert matrix indices to the indices that results report. Version 0.1 reported a partner's matrix
         # index directly, so its runs need no conversion.
         self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
-        self.allowed = self._find_allowed(forbidden) if forbidden else None
-        self._twins = self.identical() if symmetric else []
+        self.allowed = self._find_allowed_pairs(forbidden) if forbidden else None
+        self._twins = self.identical_groups() if symmetric else []
 
-    def _find_allowed(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
+    def _find_allowed_pairs(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
         """Return a Boolean matrix of the items or partners that each agent can get.
 
         An entry is true if its pair occurs in some complete assignment that has no forbidden pair.
@@ -126,7 +126,7 @@ class AssignmentMarket:
         allowed: NDArray[np.bool_] = (permitted == 1) & (assign(permitted).loss == 1)
         return allowed
 
-    def identical(self) -> list[list[int]]:
+    def identical_groups(self) -> list[list[int]]:
         """Return the groups of two or more identical agents, as indices into ``agents``.
 
         Agents are identical if they have the same utilities and the other side is indifferent between them.
@@ -138,7 +138,7 @@ class AssignmentMarket:
             groups.setdefault(key, []).append(number)
         return [group for group in groups.values() if len(group) > 1]
 
-    def pools(self, bids: Sequence[int]) -> Integers | None:
+    def equal_treatment_groups(self, bids: Sequence[int]) -> Integers | None:
         """Find the agents that must be treated equally because they are identical and bid the same.
 
         Each such group is a pool. The result has a pool label for each row and each column of the assignment
@@ -157,13 +157,13 @@ class AssignmentMarket:
                 labels[side, k] = first.setdefault(bids[number], k)
         return labels
 
-    def award(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
+    def lottery_and_charge(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
         """Return an agent's probability of getting each item or partner in one round, and its charge. Each
         copy of an item has its own entry.
         """
         prices = self.prices(settled, agent)
         if settled.pools is None:
-            place, certain = self.place(settled, agent), np.zeros(self.size)
+            place, certain = self.assigned_matrix_index(settled, agent), np.zeros(self.size)
             certain[place] = 1.0
             return certain, int(prices[place]) / WEIGHT
         side, k = self.seats[agent]
@@ -173,7 +173,7 @@ class AssignmentMarket:
         lottery = hits / (np.bincount(other)[other] * len(places))
         return lottery, int(prices[places].sum()) / (len(places) * WEIGHT)
 
-    def draw(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
+    def draw_matrix_index(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
         """Draw an agent's final item or partner, and return its index in the assignment matrix.
 
         The uniform random ``number`` in [0, 1) selects a round, and breaks that round's ties between
@@ -181,7 +181,7 @@ class AssignmentMarket:
         """
         settled = settle(self, tuple(bids[int(number * len(bids))]))
         if settled.pools is None:
-            return self.place(settled, agent)
+            return self.assigned_matrix_index(settled, agent)
         rng = random.Random(int(number * 2**53))
         shuffled = np.empty_like(settled.pools)
         for side, labels in enumerate(settled.pools):
@@ -192,24 +192,24 @@ class AssignmentMarket:
         side, k = self.seats[agent]
         return int(column[k] if side == 0 else column.index(k))
 
-    def outcome(self, agent: AgentId, place: int) -> int:
+    def to_outcome_index(self, agent: AgentId, place: int) -> int:
         """Convert an index of the assignment matrix to an index into the agent's list of items or partners.
         An index past the last partner means that the agent stays unmatched.
         """
         return int(self._outcomes[self.seats[agent][0]][place])
 
-    def by_place(self, agent: AgentId, wish: Row) -> Integers:
+    def utilities_in_matrix_order(self, agent: AgentId, wish: Row) -> Integers:
         """Reorder an agent's utilities for items or partners to match the indices of the assignment
         matrix.
         """
         found: Integers = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
         return found
 
-    def by_outcome(self, agent: AgentId, lottery: Vector) -> Vector:
+    def lottery_in_outcome_order(self, agent: AgentId, lottery: Vector) -> Vector:
         """Convert an agent's lottery over indices of the assignment matrix to one over items or partners."""
         return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
-    def weights(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
+    def bid_weighted_utilities(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
         """Return a square matrix of bid-weighted utilities for each of the market's two sides.
 
         The matrix of the row agents comes first. ``bids`` is ordered by agent id.
@@ -227,7 +227,7 @@ class AssignmentMarket:
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
 
-    def place(self, settled: AssignmentRound, agent: AgentId) -> int:
+    def assigned_matrix_index(self, settled: AssignmentRound, agent: AgentId) -> int:
         """Return the matrix index of the item or partner assigned to an agent."""
         side, k = self.seats[agent]
         return int((settled.column if side == 0 else settled.row)[k])
@@ -266,7 +266,7 @@ def market_of(
 @functools.lru_cache(maxsize=128)
 def settle(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
     """Solve one round's assignment. The cache lets all agents in a process share the solve."""
-    own, theirs = market.weights(bids)
+    own, theirs = market.bid_weighted_utilities(bids)
     found = assign(own + theirs, market.allowed)
     row = np.empty(market.size, np.int64)
     row[found.column] = np.arange(market.size)
@@ -277,4 +277,4 @@ def settle(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
             _permitted_menus(found.loss, theirs, market.allowed, 1),
             _permitted_menus(found.loss, own, market.allowed, 0),
         )
-    return AssignmentRound(found.column, row, *prices, market.pools(bids))
+    return AssignmentRound(found.column, row, *prices, market.equal_treatment_groups(bids))

@@ -108,10 +108,10 @@ class ApexMechanism(Mechanism):
         rules = {**super().rules(spec), "draw": spec.seed}
         if spec.defaults > 1:
             rules["revision"] = 2
-            rules.setdefault("cap", max(self._default_cap(rules) * rules["budget"], rules.get("start", 0.0)))
+            rules.setdefault("cap", max(self._default_bid_cap(rules) * rules["budget"], rules.get("start", 0.0)))
         return rules
 
-    def _default_cap(self, rules: Rules) -> float:
+    def _default_bid_cap(self, rules: Rules) -> float:
         """Return the default limit on bids, as a multiple of the budget per round. It is normally the budget
         of the whole run, so that it does not restrict any bid.
 
@@ -131,7 +131,7 @@ class ApexMechanism(Mechanism):
                     Problem(f"mechanism.{key}", f"got {shown(value)}", "at most 1e6, or defaults = 2")
                 )
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Report agents that have no influence because all their scores are equal."""
         inert = [
             i
@@ -216,7 +216,7 @@ class Voting(ApexMechanism):
             expected = f"at most {most:.6g}: sums have 63 bits"
             raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
 
-    def _default_cap(self, rules: Rules) -> float:
+    def _default_bid_cap(self, rules: Rules) -> float:
         """Return the default limit on bids, as a multiple of the budget per round. It is 200, or ten times
         the default first bid if that is more.
         """

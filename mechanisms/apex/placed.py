@@ -58,9 +58,9 @@ class AssignmentReplay:
         self._kept = certified(rules, self.market.size)
         self.certified, self.beta = len(self._kept), 0.0
         self._said = self._bids.T.tolist()
-        self._play(rules)
+        self._replay_rounds(rules)
 
-    def _play(self, rules: ApexRules) -> None:
+    def _replay_rounds(self, rules: ApexRules) -> None:
         market = self.market
         keeping, count = set(self._kept), len(self.agents)
         self._utilities = np.empty((self.terms.rounds, count))
@@ -75,7 +75,7 @@ class AssignmentReplay:
         for t, said in enumerate(self._said):
             found = settle(market, tuple(said))
             for k, agent in enumerate(self.agents):
-                lotteries[k], self._charges[t, k] = market.award(found, agent)
+                lotteries[k], self._charges[t, k] = market.lottery_and_charge(found, agent)
                 if t in keeping:
                     self._prices[kept, k] = market.prices(found, agent) / WEIGHT
             self._utilities[t] = (lotteries * true).sum(axis=1)
@@ -87,7 +87,7 @@ class AssignmentReplay:
         """An agent's budget for the whole run, in tokens."""
         return self.terms.budget * self.terms.rounds
 
-    def mark(self) -> str:
+    def expected_hash(self) -> str:
         """Return the hash of the rules, the preferences and all bids. Every agent must report this hash."""
         mark = self._mark
         for t, said in enumerate(self._said):
@@ -100,34 +100,34 @@ class AssignmentReplay:
         """
         return self.market.utilities(agent) / UNIT
 
-    def lottery(self, agent: str) -> Vector:
+    def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean chance of each item or partner."""
         chances = self._chances[:, self.agents.index(agent)].sum(axis=0)
-        return self.market.by_outcome(agent, chances) / self.terms.rounds
+        return self.market.lottery_in_outcome_order(agent, chances) / self.terms.rounds
 
-    def utility(self, agent: str) -> float:
+    def mean_utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
         return float(self._utilities[:, self.agents.index(agent)].mean())
 
-    def drawn(self, agent: str, number: float) -> int:
+    def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
-        return self.market.outcome(agent, self.market.draw(self._said, number, agent))
+        return self.market.to_outcome_index(agent, self.market.draw_matrix_index(self._said, number, agent))
 
-    def identical(self) -> list[list[str]]:
+    def identical_groups(self) -> list[list[str]]:
         """Return the groups of identical agents."""
-        return [[self.agents[k] for k in group] for group in self.market.identical()]
+        return [[self.agents[k] for k in group] for group in self.market.identical_groups()]
 
-    def spent(self, agent: str) -> float:
+    def total_charge(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
         return math.fsum(self._charges[:, self.agents.index(agent)])
 
-    def menu(self, agent: str) -> AssignmentMenu:
+    def deviation_menu(self, agent: str) -> AssignmentMenu:
         """Return the prices that an agent faced, for computing what it could have gained by deviating. Long
         runs keep the prices of only a sample of the rounds.
         """
         return AssignmentMenu(self._prices[:, self.agents.index(agent)])
 
-    def had(self, agent: str) -> tuple[float, float]:
+    def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
         """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
 
         Both cover only the rounds sampled to bound that gain.
@@ -136,42 +136,42 @@ class AssignmentReplay:
         utility = float(self._utilities[self._kept, k].sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
-    def certificate(self, agent: str) -> Certificate:
+    def bound_deviation_gain(self, agent: str) -> Certificate:
         """Return the bounds on an agent's gain from deviating."""
-        return self.menu(agent).certificate(self.utilities(agent), *self.had(agent), self.terms.cap)
+        return self.deviation_menu(agent).bound_deviation_gain(self.utilities(agent), *self.realised_utility_and_budget(agent), self.terms.cap)
 
-    def misreported(self, agent: str, tries: int, seed: int) -> float:
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
         """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
         each report the agent makes the highest bid that it can afford.
         """
-        menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
+        menu, true, (had, budget) = self.deviation_menu(agent), self.utilities(agent), self.realised_utility_and_budget(agent)
         rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
         rows = [*only, *(1.0 - only)][: tries // 2]
         while len(rows) < tries:
             rows.append(true + rng.normal(size=len(true)) * rng.choice((0.001, 0.01, 0.1, 0.5)))
         best = -math.inf
         for row in rows:
-            places, cost = menu.choosing(row, menu.affordable(row, budget))
+            places, cost = menu.best_choices_and_cost(row, menu.budget_shadow_price(row, budget))
             if cost <= budget:
                 best = max(best, float(true[places].sum()) - had)
         return best / len(self._kept)
 
-    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return an agent's true utility per round if it misreports according to ``strategy``.
 
         The agent makes the best affordable bids for the utilities that it reports.
         """
-        _, budget = self.had(agent)
+        _, budget = self.realised_utility_and_budget(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
-        return self.menu(agent).worth(row, strategy.price(1.0, 1), self.utilities(agent), budget)
+        return self.deviation_menu(agent).utility_of_report(row, strategy.price(1.0, 1), self.utilities(agent), budget)
 
-    def best(self) -> float:
+    def optimal_welfare(self) -> float:
         """Return the largest possible sum of utilities."""
         weights = self.market.own + self.market.theirs
         column = assign(weights, self.market.allowed).column
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
-    def equilibrium(self) -> dict[str, float]:
+    def compare_with_equilibrium(self) -> dict[str, float]:
         """Compare the second half of the run with a competitive equilibrium with equal incomes.
 
         The result is empty for a matching and with forbidden pairs, where prices are personal.
@@ -186,7 +186,7 @@ class AssignmentReplay:
         n, half = self.market.size, self.terms.rounds // 2
         bids = np.zeros(n)
         bids[: len(self.agents)] = self._bids[:, half:].mean(axis=1) / UNIT
-        utilities, chances, there = self.market.own / UNIT, self.chances(half), len(self.agents)
+        utilities, chances, there = self.market.own / UNIT, self.mean_probabilities(half), len(self.agents)
         weights = bids[:, None] * utilities
         found = distance(utilities[:there], chances[:there], vcg_prices(weights) / self.terms.budget)
         units = np.round(weights * WEIGHT).astype(np.int64)
@@ -194,7 +194,7 @@ class AssignmentReplay:
         missed = (best - float((weights * chances).sum())) / n
         return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
-    def chances(self, begin: int) -> Matrix:
+    def mean_probabilities(self, begin: int) -> Matrix:
         """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
 
         Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
@@ -206,7 +206,7 @@ class AssignmentReplay:
         else:
             for said in self._said[begin:]:
                 settled = settle(self.market, tuple(said))
-                found[: len(self.agents)] += [self.market.award(settled, i)[0] for i in self.agents]
+                found[: len(self.agents)] += [self.market.lottery_and_charge(settled, i)[0] for i in self.agents]
         found /= self.terms.rounds - begin
         if len(self.agents) < n:
             found[len(self.agents) :] = (1.0 - found.sum(axis=0)) / (n - len(self.agents))
@@ -216,7 +216,7 @@ class AssignmentReplay:
 class RegularisedReplay(AssignmentReplay):
     """A replay of a run with a regulariser, in which every round gives a lottery."""
 
-    def _play(self, rules: ApexRules) -> None:
+    def _replay_rounds(self, rules: ApexRules) -> None:
         regulariser = regulariser_of(rules)
         assert regulariser is not None
         self._kind, self.beta = regulariser
@@ -229,19 +229,19 @@ class RegularisedReplay(AssignmentReplay):
                 self._lotteries[t, k] = found.lottery(self.market, agent)
                 self._charges[t, k] = found.charges[agent]
 
-    def lottery(self, agent: str) -> Vector:
+    def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean lottery over all rounds."""
-        return self.market.by_outcome(agent, self._lotteries[:, self.agents.index(agent)].mean(axis=0))
+        return self.market.lottery_in_outcome_order(agent, self._lotteries[:, self.agents.index(agent)].mean(axis=0))
 
-    def utility(self, agent: str) -> float:
+    def mean_utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
         return float((self._lotteries[:, self.agents.index(agent)] @ self.utilities(agent)).mean())
 
-    def drawn(self, agent: str, number: float) -> int:
+    def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
         return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
-    def menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
+    def deviation_menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
         """Return the lotteries that an agent could have obtained by bidding differently.
 
         They cover only the rounds sampled to bound its gain from deviating.
@@ -249,7 +249,7 @@ class RegularisedReplay(AssignmentReplay):
         said = self._bids[:, self._kept].T.tolist()
         return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
 
-    def had(self, agent: str) -> tuple[float, float]:
+    def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
         """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
 
         Both cover only the rounds sampled to bound that gain.
@@ -258,29 +258,29 @@ class RegularisedReplay(AssignmentReplay):
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
-    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return an agent's true utility per round if it misreports according to ``strategy``.
 
         The agent makes the best affordable constant bid for the utilities that it reports.
         """
-        menu, (_, budget) = self.menu(agent), self.had(agent)
+        menu, (_, budget) = self.deviation_menu(agent), self.realised_utility_and_budget(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
-        bid = strategy.price(menu.affordable(row, budget), 1)
-        return menu.worth(row, bid, self.utilities(agent), budget)
+        bid = strategy.price(menu.largest_affordable_bid(row, budget), 1)
+        return menu.utility_of_report(row, bid, self.utilities(agent), budget)
 
-    def misreported(self, agent: str, tries: int, seed: int) -> float:
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
         """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
         each report the agent makes the highest bid that it can afford.
         """
-        menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
+        menu, true, (had, budget) = self.deviation_menu(agent), self.utilities(agent), self.realised_utility_and_budget(agent)
         rng, best = np.random.default_rng([seed, self.agents.index(agent)]), -math.inf
         for _ in range(tries):
             row = np.clip(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5)), 0.0, 1.0)
-            lottery, _ = menu.reporting(row, menu.affordable(row, budget))
+            lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, budget))
             best = max(best, float((lottery @ true).sum()) - had)
         return best / len(self._kept)
 
-    def chances(self, begin: int) -> Matrix:
+    def mean_probabilities(self, begin: int) -> Matrix:
         """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
 
         Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.

@@ -126,7 +126,7 @@ class AssignmentDecision:
         summed = yield from waves(self.part.agent, tree, schedule, said, player, {}, kind="apex-wishes")
         return summed.totals[0], summed.mark, summed.alarm
 
-    def begin(
+    def run_bidding(
         self, tree: ConvergecastResult, known: Exchanged, resume: Snapshot | None
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
@@ -136,7 +136,7 @@ class AssignmentDecision:
         self._market = _market_for(rules, self._private, wishes)
         true = self._market.utilities(self.part.agent)
         if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
-            true = self._market.by_place(self.part.agent, self._true)
+            true = self._market.utilities_in_matrix_order(self.part.agent, self._true)
         self._worth = true / UNIT
         purse = TokenBudget(terms, bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend)
         self._kept = certified(rules, self._market.size)
@@ -146,10 +146,10 @@ class AssignmentDecision:
             RegularisedBidder(*seat, self._regulariser) if self._regulariser else AssignmentBidder(*seat)
         )
         facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
-        schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.patient)
+        schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
         return waves(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
 
-    def end(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
+    def build_result(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
         """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
@@ -158,10 +158,10 @@ class AssignmentDecision:
         # the agent may spend the budget of the sampled rounds, or what it actually spent in them if that is
         # more.
         budget = max(terms.budget * len(self._kept), spent)
-        found = seat.menu().certificate(self._worth, had, budget, terms.cap)
+        found = seat.deviation_menu().bound_deviation_gain(self._worth, had, budget, terms.cap)
         return ApexResult(
-            allocation=tuple(seat.lottery()),
-            drawn=seat.drawn(chance(summed.mark, self._rules["draw"])),
+            allocation=tuple(seat.mean_lottery()),
+            drawn=seat.sample_outcome(chance(summed.mark, self._rules["draw"])),
             utility=math.fsum(purse.utilities) / terms.rounds,
             spent=terms.unit * purse.spent,
             budget=terms.unit * terms.budget * terms.rounds,

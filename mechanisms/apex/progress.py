@@ -57,8 +57,8 @@ def of_votes(
         totals = beta * np.log(np.maximum(lottery, SMALLEST)) * float(UNIT) ** 2
         menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         search = _Menus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)
-        price = 1.0 / search.spend(terms.budget * known.sum(), bid[-1:])[0].item()
-        best, costs = menu.reporting(true, 1.0 / price)
+        price = 1.0 / search.find_affordable_bids(terms.budget * known.sum(), bid[-1:])[0].item()
+        best, costs = menu.lotteries_and_charges(true, 1.0 / price)
         gains = best @ true - price * costs - lottery @ true
         found[known, k] = _running_mean(gains, weights[known]) + price * terms.budget
     return rounds, found, agents
@@ -95,14 +95,14 @@ def of_places(
         true = market.utilities(agent) / UNIT
         if smooth is not None:
             menu = RegularisedMenu(market, agent, units, *smooth)
-            bid = menu.affordable(true, max(income * at.size, float(charges[at, k].sum())))
-            lottery, costs = menu.reporting(true, bid)
+            bid = menu.largest_affordable_bid(true, max(income * at.size, float(charges[at, k].sum())))
+            lottery, costs = menu.lotteries_and_charges(true, bid)
             gains = lottery @ true - costs / bid - utilities[at, k]
             found[:, k] = _running_mean(gains, weights) + income / bid
             continue
         prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT
         budget = max(income * at.size, float(charges[at, k].sum()))
-        price = AssignmentMenu(prices).affordable(true, budget)
+        price = AssignmentMenu(prices).budget_shadow_price(true, budget)
         gains = (true - price * prices).max(axis=1) - utilities[at, k]
         found[:, k] = _running_mean(gains, weights) + price * budget / at.size
     return rounds[at], found, agents

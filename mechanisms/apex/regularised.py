@@ -53,7 +53,7 @@ def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: floa
     Raises:
         ArithmeticError: if a charge is negative beyond rounding error.
     """
-    own, theirs = (part / WEIGHT for part in market.weights(bids))
+    own, theirs = (part / WEIGHT for part in market.bid_weighted_utilities(bids))
     problems = np.repeat((own + theirs)[None], len(bids) + 1, axis=0)
     for number, agent in enumerate(market.agents, 1):
         side, k = market.seats[agent]
@@ -72,7 +72,7 @@ def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: floa
         if cost < -ROUNDING * len(bids):
             raise ArithmeticError(f"agent {agent}: a charge of {cost}; expected none below 0")
         charges[agent] = max(0.0, cost)
-    if (pools := market.pools(bids)) is not None:
+    if (pools := market.equal_treatment_groups(bids)) is not None:
         # Give identical agents exactly the same charge, or rounding errors would let their bids drift apart.
         first: dict[tuple[int, int], float] = {}
         for agent, (side, k) in market.seats.items():
@@ -93,7 +93,7 @@ def _draw(
     whole = number * len(bids)
     column = decompose(share(market, tuple(bids[int(whole)]), *regulariser).chances, whole - int(whole))
     side, k = market.seats[agent]
-    return market.outcome(agent, column[k] if side == 0 else column.index(k))
+    return market.to_outcome_index(agent, column[k] if side == 0 else column.index(k))
 
 
 class RegularisedMenu(SmoothVotingMenu):
@@ -114,7 +114,7 @@ class RegularisedMenu(SmoothVotingMenu):
         side, k = self._place
         others = []
         for said in bids:
-            own, theirs = (part / WEIGHT for part in market.weights(said))
+            own, theirs = (part / WEIGHT for part in market.bid_weighted_utilities(said))
             (own if side == 0 else theirs.T)[k] = 0.0
             others.append(own + theirs)
         self._others = np.array(others)
@@ -124,7 +124,7 @@ class RegularisedMenu(SmoothVotingMenu):
         """Return the number of rounds."""
         return len(self._others)
 
-    def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
+    def lotteries_and_charges(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
         """Return the agent's lottery and charge in each round, if it reports the utilities ``row`` and bids
         ``bid``. The first axis of both arrays is the round.
         """

@@ -30,30 +30,30 @@ class PreferenceReporter:
     def __init__(self, wish: Wish, width: int) -> None:
         self._wish, self._width = wish, width
 
-    def put(self) -> tuple[Wish, ...]:
+    def next_contribution(self) -> tuple[Wish, ...]:
         """Return this agent's preferences."""
         return (self._wish,)
 
-    def join(self, parts: Sequence[tuple[Wish, ...]]) -> tuple[Wish, ...]:
+    def merge_partials(self, parts: Sequence[tuple[Wish, ...]]) -> tuple[Wish, ...]:
         """Concatenate the preferences from the subtrees."""
         return tuple(wish for part in parts for wish in part)
 
-    def whole(self, part: tuple[Wish, ...]) -> tuple[Wish, ...]:
+    def finalise_total(self, part: tuple[Wish, ...]) -> tuple[Wish, ...]:
         """Sort all preferences by agent id."""
         return tuple(sorted(part))
 
-    def settle(self, total: tuple[Wish, ...]) -> Mapping[str, float]:
+    def process_total(self, total: tuple[Wish, ...]) -> Mapping[str, float]:
         """Do nothing and return no measurements, because the round that exchanges preferences has no outcome
         or charge.
         """
         return {}
 
-    def part_fits(self, part: object, agents: int) -> bool:
+    def is_valid_partial(self, part: object, agents: int) -> bool:
         """Return whether ``part`` holds valid preferences of exactly ``agents`` distinct agents."""
         wishes = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
         return isinstance(part, tuple) and wishes(part) and len({wish[0] for wish in part}) == agents
 
-    whole_fits = part_fits
+    is_valid_total = is_valid_partial
 
 
 class AssignmentBidder:
@@ -81,35 +81,35 @@ class AssignmentBidder:
         self._said: list[Row] = []
         self._chances = np.zeros(market.size)  # this agent's lotteries, summed over all rounds
 
-    def put(self) -> Row:
+    def next_contribution(self) -> Row:
         """Return this agent's index and its next bid."""
-        return (self._number, self.purse.bid())
+        return (self._number, self.purse.next_bid())
 
-    def join(self, parts: Sequence[Row]) -> Row:
+    def merge_partials(self, parts: Sequence[Row]) -> Row:
         """Concatenate the (index, bid) pairs from the subtrees."""
         return tuple(number for part in parts for number in part)
 
-    def whole(self, part: Row) -> Row:
+    def finalise_total(self, part: Row) -> Row:
         """Return all bids, ordered by agent id."""
         bids = dict(zip(part[::2], part[1::2], strict=True))
         return tuple(bids.get(k, 0) for k in range(self._agents))
 
-    def settle(self, total: Row) -> Mapping[str, float]:
+    def process_total(self, total: Row) -> Mapping[str, float]:
         """Record this agent's assignment and charge, and the prices of its other choices."""
         found, t = settle(self._market, total), len(self.places)
-        place, prices = self._market.place(found, self._agent), self._market.prices(found, self._agent)
-        lottery, cost = self._market.award(found, self._agent)
+        place, prices = self._market.assigned_matrix_index(found, self._agent), self._market.prices(found, self._agent)
+        lottery, cost = self._market.lottery_and_charge(found, self._agent)
         utility = float((lottery * self._true).sum())
         self._said.append(total)
         self._chances += lottery
         self.places.append(place)
         if t in self._kept:
             self.prices.append(prices / WEIGHT)
-        self.purse.charged(cost, utility)
+        self.purse.record_charge(cost, utility)
         unit = self.purse.unit
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
-    def part_fits(self, part: object, agents: int) -> bool:
+    def is_valid_partial(self, part: object, agents: int) -> bool:
         """Return whether ``part`` holds exactly ``agents`` valid (index, bid) pairs."""
         if type(part) is not tuple or len(part) != 2 * agents:
             return False
@@ -118,7 +118,7 @@ class AssignmentBidder:
             for k, bid in zip(part[::2], part[1::2], strict=True)
         )
 
-    def whole_fits(self, whole: object, agents: int) -> bool:
+    def is_valid_total(self, whole: object, agents: int) -> bool:
         """Return whether ``whole`` holds one valid bid per agent."""
         return (
             type(whole) is tuple
@@ -126,19 +126,19 @@ class AssignmentBidder:
             and all(type(bid) is int and 0 <= bid <= self._most for bid in whole)
         )
 
-    def lottery(self) -> list[float]:
+    def mean_lottery(self) -> list[float]:
         """Return the agent's mean probability of each item or partner."""
-        found: list[float] = (self._market.by_outcome(self._agent, self._chances) / len(self._said)).tolist()
+        found: list[float] = (self._market.lottery_in_outcome_order(self._agent, self._chances) / len(self._said)).tolist()
         return found
 
-    def drawn(self, number: float) -> int:
+    def sample_outcome(self, number: float) -> int:
         """Return the agent's outcome in the round selected by ``number`` in [0, 1).
 
         All agents select the same round, so their outcomes form a valid assignment.
         """
-        return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
+        return self._market.to_outcome_index(self._agent, self._market.draw_matrix_index(self._said, number, self._agent))
 
-    def menu(self) -> AssignmentMenu | RegularisedMenu:
+    def deviation_menu(self) -> AssignmentMenu | RegularisedMenu:
         """Return the prices that the agent faced, for computing what it could have gained by deviating. Long
         runs keep the prices of only a sample of the rounds.
         """
@@ -162,29 +162,29 @@ class RegularisedBidder(AssignmentBidder):
         self._kind, self._beta = regulariser
         self._lotteries: list[Vector] = []
 
-    def settle(self, total: Row) -> Mapping[str, float]:
+    def process_total(self, total: Row) -> Mapping[str, float]:
         """Record this agent's lottery and charge for one round."""
         found = share(self._market, total, self._kind, self._beta)
         lottery, cost = found.lottery(self._market, self._agent), found.charges[self._agent]
         utility = float(lottery @ self._true)
         self._said.append(total)
         self._lotteries.append(lottery)
-        self.purse.charged(cost, utility)
+        self.purse.record_charge(cost, utility)
         unit = self.purse.unit
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
-    def lottery(self) -> list[float]:
+    def mean_lottery(self) -> list[float]:
         """Return the agent's mean lottery over all rounds."""
-        found: list[float] = self._market.by_outcome(self._agent, np.mean(self._lotteries, axis=0)).tolist()
+        found: list[float] = self._market.lottery_in_outcome_order(self._agent, np.mean(self._lotteries, axis=0)).tolist()
         return found
 
-    def drawn(self, number: float) -> int:
+    def sample_outcome(self, number: float) -> int:
         """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
         partner in that assignment.
         """
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
-    def menu(self) -> AssignmentMenu | RegularisedMenu:
+    def deviation_menu(self) -> AssignmentMenu | RegularisedMenu:
         """Return the lotteries that the agent could have obtained by bidding differently.
 
         They cover only the rounds sampled to bound its gain from deviating.

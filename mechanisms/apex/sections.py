@@ -111,7 +111,7 @@ class ScoresSection(Section):
         return _untagged(cls, rest)
 
     @model_validator(mode="after")
-    def _one_way(self) -> ScoresSection:
+    def _check_single_source(self) -> ScoresSection:
         for key in ("ranks", "columns", "decimal", "encoding", "sheet", "sample"):
             if self.file is None and key in self.model_fields_set:
                 raise crossed(key, getattr(self, key), "no such key without environment.file")
@@ -228,7 +228,7 @@ class ApexSection(Section):
     )
 
     @model_validator(mode="after")
-    def _fits(self) -> ApexSection:
+    def _check_bid_settings(self) -> ApexSection:
         if self.rule not in RULES and ":" not in self.rule:
             raise crossed("rule", self.rule, f"{', '.join(RULES)} or module:Class")
         cap = explicit_setting(self, "cap")
@@ -275,7 +275,7 @@ class PlacesMechanism(ApexSection):
     beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
 
     @model_validator(mode="after")
-    def _weighted(self) -> PlacesMechanism:
+    def _check_regulariser_weight(self) -> PlacesMechanism:
         if self.regulariser is None and self.beta is not None:
             raise crossed("beta", self.beta, "no such key without mechanism.regulariser")
         if self.regulariser is not None and self.beta is None:

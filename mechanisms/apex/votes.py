@@ -56,37 +56,37 @@ class VotingReplay:
         """An agent's budget for the whole run, in tokens."""
         return self.terms.budget * self.terms.rounds
 
-    def lottery(self, agent: str) -> Vector:
+    def mean_lottery(self, agent: str) -> Vector:
         """Return the mean lottery, which is the same for all voters."""
         return self._mean.copy()
 
-    def drawn(self, agent: str, number: float) -> int:
+    def sample_outcome(self, agent: str, number: float) -> int:
         """Sample the winning alternative, given a uniform random number in [0, 1)."""
-        return drawn(self.lottery(agent).tolist(), number)
+        return drawn(self.mean_lottery(agent).tolist(), number)
 
-    def utility(self, agent: str) -> float:
+    def mean_utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
-        return self.had(agent) / self.terms.rounds
+        return self.realised_utility(agent) / self.terms.rounds
 
-    def identical(self) -> list[list[str]]:
+    def identical_groups(self) -> list[list[str]]:
         """Return an empty list. All voters share one lottery, so equal treatment needs no check."""
         return []
 
-    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return a voter's true utility per round if it misreports according to ``strategy``.
 
         The voter makes the best affordable constant bid for the utilities that it reports.
         """
-        menu, true = self.menu(agent), self.utilities(agent)
+        menu, true = self.deviation_menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self._index[agent]].tolist()))) / UNIT
-        bid = strategy.price(menu.affordable(row, self.budget), 1)
-        return menu.worth(row, bid, true, self.budget)
+        bid = strategy.price(menu.largest_affordable_bid(row, self.budget), 1)
+        return menu.utility_of_report(row, bid, true, self.budget)
 
-    def best(self) -> float:
+    def optimal_welfare(self) -> float:
         """Return the largest sum of utilities of any alternative."""
         return float(self._rows.sum(axis=0).max()) / UNIT
 
-    def mark(self) -> str:
+    def expected_hash(self) -> str:
         """Return the hash of the rules and of every round's sum of bids. Every agent must report it."""
         mark = beginning(json.dumps(self._rules, sort_keys=True))
         for t, total in enumerate(self._totals.tolist()):
@@ -98,7 +98,7 @@ class VotingReplay:
         found: Vector = self._rows[self._index[agent]] / UNIT
         return found
 
-    def menu(self, agent: str) -> VotingMenu:
+    def deviation_menu(self, agent: str) -> VotingMenu:
         """Return the lotteries that an agent could have obtained by bidding differently, while the other
         agents keep their bids.
         """
@@ -109,16 +109,16 @@ class VotingReplay:
             self.beta,
         )
 
-    def spent(self, agent: str) -> float:
+    def total_charge(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
         k = self._index[agent]
-        return float(self.menu(agent).reporting(self.utilities(agent), self._bids[k] / UNIT)[1].sum())
+        return float(self.deviation_menu(agent).lotteries_and_charges(self.utilities(agent), self._bids[k] / UNIT)[1].sum())
 
-    def had(self, agent: str) -> float:
+    def realised_utility(self, agent: str) -> float:
         """Return an agent's total utility over all rounds."""
         return float((self.lotteries @ self.utilities(agent)).sum())
 
-    def certificate(self, agent: str) -> Certificate:
+    def bound_deviation_gain(self, agent: str) -> Certificate:
         """Return the bounds on an agent's gain from deviating."""
         k, totals = [self._index[agent]], self._totals.astype(float)
         bids, rows, revised = (
@@ -127,17 +127,17 @@ class VotingReplay:
             is_revised(self._rules),
         )
         return next(
-            certify(totals, bids, rows, rows, [self.had(agent)], self.terms, self.beta, revised=revised)
+            certify(totals, bids, rows, rows, [self.realised_utility(agent)], self.terms, self.beta, revised=revised)
         )
 
-    def misreported(self, agent: str, tries: int, seed: int) -> float:
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
         """Try ``tries`` false reports of a voter's utilities, and return its largest gain per round. With
         each report the voter makes the highest bid that it can afford.
 
         The first reports make each alternative the only good one, or the only bad one. The rest add noise of
         various sizes to the true utilities.
         """
-        menu, true, had = self.menu(agent), self.utilities(agent), self.had(agent)
+        menu, true, had = self.deviation_menu(agent), self.utilities(agent), self.realised_utility(agent)
         rng, only = np.random.default_rng([seed, self._index[agent]]), np.eye(len(true))
         rows = [*only, *(1.0 - only)]
         while len(rows) < tries:
@@ -146,6 +146,6 @@ class VotingReplay:
         for row in rows[:tries]:
             if (span := float(np.ptp(row))) > 0.0:
                 row = (row - row.min()) / span
-                lottery, _ = menu.reporting(row, menu.affordable(row, self.budget))
+                lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, self.budget))
                 best = max(best, float((lottery @ true).sum()) - had)
         return best / self.terms.rounds

@@ -64,7 +64,7 @@ class Schedule:
         self._patient = min(patient, rounds - 1)
         self._patience = self._patient * self._back
 
-    def start(self, round_: int) -> int:
+    def start_step(self, round_: int) -> int:
         """Return the message step in which a bidding round starts. By then every agent can compute its bid,
         and the agents farthest from the root send theirs.
         """
@@ -73,7 +73,7 @@ class Schedule:
             return round_ * self._back
         return self._patience + later * self._there_and_back // self.lag
 
-    def _started(self, step: int) -> int:
+    def _latest_started_round(self, step: int) -> int:
         """Return the latest bidding round that has started by time ``step``, or -1 if none has. Time is
         counted in message exchanges.
         """
@@ -82,49 +82,49 @@ class Schedule:
         later = ((step - self._patience + 1) * self.lag - 1) // self._there_and_back
         return min(self.rounds - 1, self._patient + later)
 
-    def at(self, step: int, passed: int) -> int | None:
+    def round_started_before(self, step: int, passed: int) -> int | None:
         """Return the bidding round that started exactly ``passed`` message steps before ``step``, or None."""
-        round_ = self._started(step - passed)
-        return round_ if round_ >= 0 and self.start(round_) == step - passed else None
+        round_ = self._latest_started_round(step - passed)
+        return round_ if round_ >= 0 and self.start_step(round_) == step - passed else None
 
-    def settled(self, step: int) -> int:
+    def latest_settled_round(self, step: int) -> int:
         """Return the latest bidding round whose total has reached all agents by this message step, or -1."""
-        return self._started(step - self._back)
+        return self._latest_started_round(step - self._back)
 
     @property
-    def steps(self) -> int:
+    def total_steps(self) -> int:
         """The total number of message steps. It includes the final steps, in which agents compare their
         hashes of all totals and spread any report of a mismatch.
         """
         spread = self._back if self._last else 0
-        return self.start(self.rounds - 1) + self._back + 1 + spread
+        return self.start_step(self.rounds - 1) + self._back + 1 + spread
 
 
 class WaveParticipant(Protocol):
     """The interface by which an agent contributes to the aggregation and processes its totals."""
 
-    def put(self) -> Sum:
+    def next_contribution(self) -> Sum:
         """Return the value, such as a bid, that this agent adds to the next round's aggregate."""
 
-    def settle(self, total: Sum) -> Mapping[str, float]:
+    def process_total(self, total: Sum) -> Mapping[str, float]:
         """Process one round's aggregate over all agents, and return measurements to record. Rounds arrive in
         order.
         """
 
-    def join(self, parts: Sequence[Sum]) -> Sum:
+    def merge_partials(self, parts: Sequence[Sum]) -> Sum:
         """Combine partial sums into one. ``parts`` holds this agent's own contribution, followed by those
         of its children in the tree.
         """
 
-    def whole(self, part: Sum) -> Sum:
+    def finalise_total(self, part: Sum) -> Sum:
         """Convert the values collected at the tree's root to the total that all agents receive. The total
         must not depend on the shape of the tree.
         """
 
-    def part_fits(self, part: object, agents: int) -> bool:
+    def is_valid_partial(self, part: object, agents: int) -> bool:
         """Validate the type, length and range of an aggregate from a subtree of ``agents`` agents."""
 
-    def whole_fits(self, whole: object, agents: int) -> bool:
+    def is_valid_total(self, whole: object, agents: int) -> bool:
         """Return whether a received aggregate over all agents has a valid type, length and range."""
 
 
@@ -184,7 +184,7 @@ def waves(
     if resume is not None:
         begin, below, known, alarm = resume
         totals.extend(known)
-    for step in range(schedule.steps):
+    for step in range(schedule.total_steps):
         state = None
         if step % SNAPSHOT == 0:
             state = (
@@ -193,21 +193,21 @@ def waves(
                 totals.snapshot() if isinstance(totals, PackedRows) else tuple(totals),
                 alarm,
             )
-        settled = schedule.at(step, 2 * schedule.depth)
+        settled = schedule.round_started_before(step, 2 * schedule.depth)
         if settled is not None:
-            mark, measured = following(mark, settled, totals[settled]), player.settle(totals[settled])
-        own = player.put() if schedule.at(step, up) is not None else None
+            mark, measured = following(mark, settled, totals[settled]), player.process_total(totals[settled])
+        own = player.next_contribution() if schedule.round_started_before(step, up) is not None else None
         if step < begin:  # the agent already sent this step's messages before it restarted
             measured = {}
             continue
         to = {}
         if own is not None:
-            part = player.join((own, *below))
+            part = player.merge_partials((own, *below))
             if tree.parent is None:
-                totals.append(player.whole(part))
+                totals.append(player.finalise_total(part))
             else:
                 to = {tree.parent: part}
-        passing = schedule.at(step, down)
+        passing = schedule.round_started_before(step, down)
         heard = yield Say(
             (None if passing is None else totals[passing], mark, alarm),
             to=to,
@@ -225,11 +225,11 @@ def waves(
                 if total is not None:
                     totals.append(total)
             elif total is not None and j in tree.children:
-                sent = schedule.at(step, down + 1)
+                sent = schedule.round_started_before(step, down + 1)
                 if sent is not None and total != totals[sent]:
                     alarm = _first(alarm, (sent, ALTERED, j, me))
                     strange.setdefault(j, sent)
-            newest = schedule.settled(step)
+            newest = schedule.latest_settled_round(step)
             if theirs != mark and j not in parted:
                 parted.add(j)
                 # This neighbour's hash of the bid totals differs from ours. If the neighbour is our parent in
@@ -265,10 +265,10 @@ def _aloud(
     total, mark, alarm = body
     if src == tree.parent or src in tree.children:
         hops = tree.hops + (-1 if src == tree.parent else 1)
-        if (total is None) != (schedule.at(step, schedule.depth + hops) is None):
+        if (total is None) != (schedule.round_started_before(step, schedule.depth + hops) is None):
             return False
     return (
-        (total is None or player.whole_fits(total, tree.agents))
+        (total is None or player.is_valid_total(total, tree.agents))
         and type(mark) is bytes
         and len(mark) == 16
         and (alarm is None or _alarming(alarm, schedule.rounds))
@@ -288,5 +288,5 @@ def _told(
     src: AgentId,
 ) -> bool:
     """Return whether a child's aggregate is well formed and due in this step."""
-    due = src in tree.children and schedule.at(step, schedule.depth - tree.hops - 1) is not None
-    return due and player.part_fits(part, tree.behind[src].agents)
+    due = src in tree.children and schedule.round_started_before(step, schedule.depth - tree.hops - 1) is not None
+    return due and player.is_valid_partial(part, tree.behind[src].agents)

@@ -24,17 +24,17 @@ class ValuesAdapter(StandingAdapter):
     input_keys: ClassVar[Mapping[str, str]] = {"environment.values": "value"}
 
     @classmethod
-    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         section.setdefault("shape", [1])
 
-    def check_public(self) -> None:
-        self.check_forecast(self.build(self.spec))
+    def check_public_settings(self) -> None:
+        self.run_precheck(self.build_private_inputs(self.spec))
 
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         check_keys(values, ["value"])
         if isinstance(values["value"], str | bool | dict):
             raise invalid("value", f"got {shown(values['value'])}", "a number or an array of numbers")
-        spec = self.vary({"environment.values": {member: values["value"]}, "environment.weights": None})
+        spec = self.scenario_with_changes({"environment.values": {member: values["value"]}, "environment.weights": None})
         own = self.environment.build(spec, self.network.graph.subgraph([member]), self.network.folder)[member]
         weights = self.spec.environment.weights
         return {**own, "weight": weights[member]} if weights else own

@@ -275,6 +275,6 @@ class PrivateValues(Environment):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
         return sections
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's value for display."""
         return "[environment.values]  private", {key: own[key] for key in ("value", "weight") if key in own}

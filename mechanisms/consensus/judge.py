@@ -72,9 +72,9 @@ def judge(run: FinishedRun) -> dict[str, object]:
     for part in parts:
         truth = _problem(private, part.agents)
         found = [list(results[i]["value"]) for i in part.reported]
-        expected[part.agents] = list(truth.expected(primitive, part.diameter))
+        expected[part.agents] = list(truth.exact_result(primitive, part.diameter))
         inputs[part.agents] = [truth.minimum[0], truth.maximum[0]]
-        errors.extend(truth.error(primitive, value, part.diameter) for value in found)
+        errors.extend(truth.max_error(primitive, value, part.diameter) for value in found)
         allowed = _tolerances(rules, truth)
         limits.append(max(allowed))
         if not exact and len(allowed) > 1 and all(found):

@@ -58,7 +58,7 @@ class Consensus(Mechanism):
     check_graph = staticmethod(environment.check_graph)
     rules = staticmethod(environment.contract)
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Warn if the graph's robustness for trimmed averaging could be neither proved nor refuted.
 
         A graph that is provably not robust is already refused when the scenario is loaded.
@@ -90,13 +90,13 @@ class Consensus(Mechanism):
         yield compare_fields(evidence.results, recompute(evidence))
         yield from self.plugin_hooks.checks(evidence.judged())
 
-    def silent(self, rules: Rules) -> bool:
+    def may_skip_measurements(self, rules: Rules) -> bool:
         """Return whether a run may finish without recording measurements. This is always true, because the
         exact consensus algorithms may record none.
         """
         return True
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade an older stored result by copying its round count from ``primitive_rounds`` to
         ``play_rounds``.
         """
@@ -131,7 +131,7 @@ class Consensus(Mechanism):
             return _counts({i: [float(len(game.private))] for i in game.private}, "all agents")
         if primitive in ("diameter", "trimmed"):
             return None
-        expected = list(_problem(typed_inputs(game.private), game.private).expected(primitive))
+        expected = list(_problem(typed_inputs(game.private), game.private).exact_result(primitive))
         return _estimates(primitive, {}, dict.fromkeys(game.private, expected), False)
 
     workloads = later("vicinal.mechanisms.consensus.simulated:WORKLOADS")

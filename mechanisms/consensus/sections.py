@@ -64,7 +64,7 @@ class ConsensusEnvironment(Section):
     seed: Seed = None
 
     @model_validator(mode="after")
-    def _one_way(self) -> ConsensusEnvironment:
+    def _check_single_source(self) -> ConsensusEnvironment:
         if self.seed is not None and not isinstance(self.values, Uniform):
             raise crossed("seed", self.seed, "no such key when environment.values lists the values")
         return self
@@ -103,7 +103,7 @@ class ConsensusMechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _belongs(self) -> ConsensusMechanism:
+    def _check_options_apply(self) -> ConsensusMechanism:
         if self.rho is not None and self.primitive != "metropolis":
             raise crossed("rho", self.rho, f'no such key, because mechanism.primitive = "{self.primitive}"')
         chosen = [key for key in ("accelerate", *SCHEDULE_KEYS) if getattr(self, key)]

@@ -128,7 +128,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
         limits = _tolerances(rules, truth)
         for i, value in found.items():
             if any(abs(x - due) > most for x, due, most in zip(value, truth.mean, limits, strict=True)):
-                yield f"{primitive}: converged, but {i} is {truth.error(primitive, value):.3g} off the mean"
+                yield f"{primitive}: converged, but {i} is {truth.max_error(primitive, value):.3g} off the mean"
     elif primitive == "trimmed":
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"

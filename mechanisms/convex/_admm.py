@@ -41,12 +41,12 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
         )
     method, next_proof = _Splitting(task, units, squares, scales / agents or 1.0), 0
     for step in range(1, _MAX_STEPS + 1):
-        state = yield from method.evaluate(step)
+        state = yield from method.solve_proximal_step(step)
         excess = limits.excess(state.load)
         violation = 0.0 if task.soft else largest(np.abs(excess) / units.size)
         feasible = violation <= task.tolerance
         slack = float(
-            np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
+            np.abs(limits.monetary_value(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
         )
         allowed = task.tolerance * state.turnover
         # With soft limits, the search minimises the excess load. If that excess is small, tighten the
@@ -152,7 +152,7 @@ class _Splitting:
         most = 1 / self.penalty if self.task.soft else np.inf
         return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))
 
-    def evaluate(self, step: int) -> Generator[Wave, Reply, Solution]:
+    def solve_proximal_step(self, step: int) -> Generator[Wave, Reply, Solution]:
         """Solve this agent's proximal problem, sum loads and residuals over all agents, and return the
         iterate.
         """

@@ -49,9 +49,9 @@ def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
             break
         if len(waves) < len(searches):
             raise Misaligned(f"only {len(waves)} of {len(searches)} agents continue the price search")
-        records = {i: record for i, search in searches.items() if (record := search.take_record())}
+        records = {i: record for i, search in searches.items() if (record := search.take_measurements())}
         try:
-            reply = yield from whole.run_wave(waves, records)
+            reply = yield from whole.aggregate(waves, records)
         except FloatingPointError as error:
             reply = error
     endings = {

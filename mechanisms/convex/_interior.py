@@ -31,13 +31,13 @@ class Variables:
     m: Array
     free: Array
 
-    def inverse_length(self, direction: Direction) -> float:
+    def inverse_max_step(self, direction: Direction) -> float:
         """Return 1 / t for the longest step t along ``direction`` that keeps slacks and multipliers
         positive.
         """
         return largest(-np.minimum(direction.s / self.s, direction.m / self.m))
 
-    def product_terms(self, direction: Direction) -> Array:
+    def gap_coefficients(self, direction: Direction) -> Array:
         """Return how the complementarity gap, sum(slack * multiplier), depends on the step length t along
         ``direction``: the coefficients of t and t^2.
         """
@@ -146,7 +146,7 @@ class SharedVariables(Variables):
     def _sum_by_row(self, values: Array) -> Array:
         return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
 
-    def _fold(self, values: Array, sign: float = -1.0) -> Array:
+    def _reduce_per_bound(self, values: Array, sign: float = -1.0) -> Array:
         """Reduce ``values`` to one entry per bound. If bounds are soft (they may be exceeded), ``values``
         has two entries per bound: one for the slack and one for the excess.
 
@@ -159,12 +159,12 @@ class SharedVariables(Variables):
         """Compute the residuals of the shared limits, and the slope of each load with respect to
         its price.
         """
-        self._below = self._sign * load[self._row] + self._fold(self.s) - self._bound
-        self._equal, self._ratio = (load - self._level) * self._exact, 1 / self._fold(self.s / self.m, 1.0)
+        self._below = self._sign * load[self._row] + self._reduce_per_bound(self.s) - self._bound
+        self._equal, self._ratio = (load - self._level) * self._exact, 1 / self._reduce_per_bound(self.s / self.m, 1.0)
         self.slope = ~self._exact / (self._sum_by_row(self._ratio) + self._exact)
         self.residual_gap = abs((self.m[: self._sides] * self._below).sum() + (self.free * self._equal).sum())
 
-    def violation(self, size: Array) -> float:
+    def max_relative_violation(self, size: Array) -> float:
         """Return the largest violation of any shared limit in any period, relative to that limit's
         ``size``.
         """
@@ -172,10 +172,10 @@ class SharedVariables(Variables):
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
         """Return what the shared limits contribute to the right-hand side of the Newton system for prices."""
-        pull = self._fold(target / self.m)
-        return self._gather(self._below + pull) + self._equal if residuals else self._gather(pull)
+        pull = self._reduce_per_bound(target / self.m)
+        return self._residuals_to_load_changes(self._below + pull) + self._equal if residuals else self._residuals_to_load_changes(pull)
 
-    def _gather(self, pull: Array) -> Array:
+    def _residuals_to_load_changes(self, pull: Array) -> Array:
         """Convert the residuals of the upper and lower bounds into equivalent load changes, one per shared
         limit and period.
         """
@@ -183,8 +183,8 @@ class SharedVariables(Variables):
 
     def direction(self, move: Array, target: Array) -> Direction:
         """Return the full search direction of the shared variables, given the price change ``move``."""
-        pull = self._below + self._fold(target / self.m)
-        change = self.slope * move - (self._gather(pull) + self._equal)
+        pull = self._below + self._reduce_per_bound(target / self.m)
+        change = self.slope * move - (self._residuals_to_load_changes(pull) + self._equal)
         dm = self._ratio * (self._sign * change[self._row] + pull)
         if self._soft:
             dm = np.concatenate([dm, -dm])

@@ -43,10 +43,10 @@ def newton(task: Task) -> Generator[Wave | Solution, Any, None]:
     )
     method = _InteriorPoint(task, units, overlap, count[0])
     for step in range(_MAX_STEPS + 1):
-        yield (yield from method.predict(step))
-        if step == _MAX_STEPS or method.magnitude > (_SUSPICIOUS if task.suspicious else _DIVERGED):
+        yield (yield from method.run_predictor(step))
+        if step == _MAX_STEPS or method.multiplier_magnitude > (_SUSPICIOUS if task.suspicious else _DIVERGED):
             return
-        yield from method.correct()
+        yield from method.run_corrector()
 
 
 @lru_cache(maxsize=4)
@@ -94,7 +94,7 @@ class _InteriorPoint:
         self.largest_coefficient = largest(np.abs(task.coefficients))
 
     @property
-    def magnitude(self) -> float:
+    def multiplier_magnitude(self) -> float:
         """The size of the multipliers, which grows without bound if the problem is infeasible."""
         return largest(np.abs(self.rows.free), self.products / self.inequalities)
 
@@ -109,11 +109,11 @@ class _InteriorPoint:
         change: Array = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
         return change.reshape(-1, *solution.shape[1:])
 
-    def _reaction(self, move: Array) -> Array:
+    def _response_to_price_change(self, move: Array) -> Array:
         """Return how the solution of this agent's Newton system changes when prices change by ``move``."""
         return np.asarray(-(self.response @ self._own_price(move)[self.active]))
 
-    def predict(self, step: int) -> Generator[Wave, Reply, Solution]:
+    def run_predictor(self, step: int) -> Generator[Wave, Reply, Solution]:
         """Run the predictor step of the interior-point method, and test for convergence.
 
         The agent bids a linear demand curve, and receives the price change that clears all bids.
@@ -135,13 +135,13 @@ class _InteriorPoint:
             self.pair_factors * entries,
         ]
         (load, totals, self.move), (violation,) = yield Wave(
-            bid, [own.violation], self._clear_bids, [part.shape for part in bid[:3]]
+            bid, [own.violation], self._solve_price_changes, [part.shape for part in bid[:3]]
         )
         rows.linearise(load)
         products, residual_gap, turnover, used = totals.tolist()
         self.products: float = products + float((rows.s * rows.m).sum())
         self.turnover = max(turnover, 1.0 if task.soft else self.units.least_turnover / self.money)
-        violation = max(violation, rows.violation(self.row_size))
+        violation = max(violation, rows.max_relative_violation(self.row_size))
         self.feasible = violation <= FEASIBLE
         gap, allowed = self.products + residual_gap + rows.residual_gap, self.tolerance * self.turnover
         task.observe(use, max(gap / self.turnover, violation))
@@ -158,7 +158,7 @@ class _InteriorPoint:
             verified=bool(own.violation <= FEASIBLE and own.s @ own.m + own.residual_gap <= allowed),
         )
 
-    def _clear_bids(self, sums: list[Array]) -> list[Array]:
+    def _solve_price_changes(self, sums: list[Array]) -> list[Array]:
         """Assemble the Newton system for the price changes from the sum of the agents' demand curves, and
         solve it. Only the root of the spanning tree calls this.
         """
@@ -178,12 +178,12 @@ class _InteriorPoint:
             solve_linear(self.system, change + rows.right_side(-rows.s * rows.m, residuals=True)),
         ]
 
-    def correct(self) -> Generator[Wave, Reply, None]:
+    def run_corrector(self) -> Generator[Wave, Reply, None]:
         """Run Mehrotra's corrector: add second-order and centring terms to the predicted direction, and move
         along the result.
         """
         own, rows = self.own, self.rows
-        private = own.direction(self.prediction + self._reaction(self.move), -own.s * own.m)
+        private = own.direction(self.prediction + self._response_to_price_change(self.move), -own.s * own.m)
         shared = rows.direction(self.move, -rows.s * rows.m)
         right = np.array([own.right_side(-private.s * private.m), own.right_side(1.0)]).T
         corrections = solve_linear(own.matrix, right)
@@ -194,10 +194,10 @@ class _InteriorPoint:
 
         changes = self._load_change(corrections)
         (terms, moves), (inverse,) = yield Wave(
-            [own.product_terms(private), changes], [own.inverse_length(private)], clear_corrections
+            [own.gap_coefficients(private), changes], [own.inverse_max_step(private)], clear_corrections
         )
-        length = 1 / max(1.0, inverse, rows.inverse_length(shared))
-        linear, square = terms + rows.product_terms(shared)
+        length = 1 / max(1.0, inverse, rows.inverse_max_step(shared))
+        linear, square = terms + rows.gap_coefficients(shared)
         ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
         # Once the iterate is feasible, put a lower bound on the target for the complementarity gap. Applying
         # that bound earlier would stall the method on problems whose feasible set has no interior.
@@ -210,12 +210,12 @@ class _InteriorPoint:
         # that correction by the predictor's step length.
         for weight in (1.0, length):
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
-            solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)
+            solution = self.prediction + corrections @ [weight, centre] + self._response_to_price_change(move)
             mine = own.direction(solution, own_target - weight * private.s * private.m)
             common = rows.direction(move, shared_target - weight * shared.s * shared.m)
             candidates.append((mine, common))
         _, inverses = yield Wave(
-            maxima=[max(own.inverse_length(a), rows.inverse_length(b)) for a, b in candidates]
+            maxima=[max(own.inverse_max_step(a), rows.inverse_max_step(b)) for a, b in candidates]
         )
         lengths = [0.99 / max(0.99, inverse) for inverse in inverses]
         best = int(lengths[1] > lengths[0])

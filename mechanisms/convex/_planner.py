@@ -67,13 +67,13 @@ class Planner:
             sum(np.outer(task.coefficients, task.program.use(schedules[i])) for i, task in self.tasks.items())
         )
 
-    def share(self, agent: str, amounts: Array) -> float:
+    def equal_share(self, agent: str, amounts: Array) -> float:
         """Return an agent's share of ``amounts``, which has an entry per shared limit and period. Each entry
         is divided equally among the agents that are subject to that limit.
         """
         return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
 
-    def least_outlay(self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0) -> float:
+    def best_response_expense(self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0) -> float:
         """Return an agent's total expense (cost plus tax) when it responds optimally to ``price``, or NaN if
         the solver fails.
 
@@ -86,10 +86,10 @@ class Planner:
         return (
             true * program.cost(best.z)
             + float(own @ program.use(best.z))
-            - self.share(agent, self.limits.worth(price))
+            - self.equal_share(agent, self.limits.monetary_value(price))
         )
 
-    def solve(self, turnover: float = math.inf) -> dict[str, Array] | None:
+    def solve_optimal_schedules(self, turnover: float = math.inf) -> dict[str, Array] | None:
         """Return the normalised schedules with the least total cost, or None if the solver finds none.
 
         The solver's tolerance is absolute, so ``turnover`` caps the unit of money. Otherwise a prohibitive

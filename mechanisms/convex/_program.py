@@ -58,7 +58,7 @@ class Program:
         return replace(self, P=factor * self.P, q=factor * self.q, r=factor * self.r)
 
     @property
-    def linear_rows(self) -> int:
+    def linear_row_count(self) -> int:
         """The number of linear inequality constraints. The remaining rows of ``G`` belong to cone
         constraints.
         """
@@ -75,7 +75,7 @@ class Program:
         return float(np.abs(self.q).sum() + np.abs(self.P).sum())
 
     @property
-    def resolution(self) -> float:
+    def smallest_right_side(self) -> float:
         """The smallest nonzero right-hand side of the normalised constraints, in units of resource use."""
         constants = np.abs(np.concatenate([self.b, self.h]))
         return self.use_scale * float(constants[constants > 0].min(initial=1.0))
@@ -87,7 +87,7 @@ class Program:
         """
         n = len(self.q)
         entries = np.abs(np.column_stack([np.vstack([self.A, self.G]), np.concatenate([self.b, self.h])]))
-        sizes = np.array([1] * (len(self.b) + self.linear_rows) + [size for _, size in self.cones], int)
+        sizes = np.array([1] * (len(self.b) + self.linear_row_count) + [size for _, size in self.cones], int)
         if self.cones:  # all constraint rows of one cone must be scaled by the same factor
             entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
         unit, fitted = np.ones(n + 1), entries > 0
@@ -118,7 +118,7 @@ class Program:
 
 def measure_violation(program: Program, z: Array) -> float:
     """Return the largest violation of a normalised program's constraints."""
-    slack, start = program.h - program.G @ z, program.linear_rows
+    slack, start = program.h - program.G @ z, program.linear_row_count
     worst = largest(np.abs(program.A @ z - program.b), -slack[:start])
     for kind, size in program.cones:
         point, start = slack[start : start + size], start + size

@@ -51,7 +51,7 @@ class Limits:
         """
         return np.asarray(load - np.clip(load, self.lower, self.upper))
 
-    def worth(self, price: Array) -> Array:
+    def monetary_value(self, price: Array) -> Array:
         """Return the monetary value of each limit, which is its price times its bound. A positive price
         applies to the upper bound, and a negative price to the lower bound.
         """
@@ -64,7 +64,7 @@ class Limits:
         return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
 
     @property
-    def resolution(self) -> float:
+    def smallest_bound(self) -> float:
         """The smallest nonzero absolute value among the bounds of all limits."""
         bounds = np.abs([self.lower, self.upper])
         return float(bounds[bounds > 0].min(initial=np.inf))
@@ -156,7 +156,7 @@ def measure_units(task: Task) -> tuple[list[Array], list[float]]:
     ``derive_units`` needs the first list summed over all agents, and the second maximised.
     """
     program, weights = task.program, np.abs(task.coefficients)
-    cost, resolution = program.cost_scale, largest(weights) * program.resolution
+    cost, resolution = program.cost_scale, largest(weights) * program.smallest_right_side
     sums = [weights * program.use_scale, np.array([cost, len(program.q)])]
     return sums, [len(program.q) / cost if cost else 0.0, 1 / resolution if resolution else 0.0]
 
@@ -170,7 +170,7 @@ def derive_units(sums: list[Array], maxima: list[float], limits: Limits) -> Unit
         np.where(size > 0, size, largest(size) or 1.0)[:, None],
         float(cost / variables) if cost else 1.0,
         LEAST_TURNOVER / maxima[0] if maxima[0] else 1.0,
-        min(1 / maxima[1] if maxima[1] else np.inf, limits.resolution),
+        min(1 / maxima[1] if maxima[1] else np.inf, limits.smallest_bound),
     )
 
 

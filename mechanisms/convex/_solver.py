@@ -30,7 +30,7 @@ class Minimum(NamedTuple):
 
 def list_cones(program: Program) -> list[Any]:
     """Return Clarabel's cone objects for the program's equality, inequality and cone constraints."""
-    cones = [clarabel.ZeroConeT(len(program.b)), clarabel.NonnegativeConeT(program.linear_rows)]
+    cones = [clarabel.ZeroConeT(len(program.b)), clarabel.NonnegativeConeT(program.linear_row_count)]
     return cones + [
         clarabel.SecondOrderConeT(size) if kind == "second-order" else clarabel.ExponentialConeT()
         for kind, size in program.cones

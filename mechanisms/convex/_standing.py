@@ -39,23 +39,23 @@ class HorizonAdapter(StandingAdapter):
     time_keys = _TIMES["vehicle"]
 
     @classmethod
-    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         section["agents"] = {}
         # Scenario validation rejects a time series with a start time, so replace each such series with a
-        # placeholder number. ``check_public`` reads the original series from the network file.
+        # placeholder number. ``check_public_settings`` reads the original series from the network file.
         limits = section.get("limits")
         for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
             for key in ("tariff", *_BOUNDS):
                 if isinstance(table, dict) and isinstance(table.get(key), dict):
                     table[key] = -LARGEST if key == "lower" else LARGEST
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         written, hours = self.network.written, self._horizon(0).hours
         if not math.isclose(written.get("hours", hours), hours, rel_tol=1e-3):
             expected = f"no such key, or {hours:.6g}: a period lasts decisions.interval"
             raise invalid("environment.hours", f"got {written['hours']}", expected)
         relays = {i: {"device": "load", "power": 0.0} for i in self.network.graph}
-        self._public = self.build(self.vary({"environment.agents": relays, "environment.hours": hours}))
+        self._public = self.build_private_inputs(self.scenario_with_changes({"environment.agents": relays, "environment.hours": hours}))
         if self.network.pooled:
             self._check_limits()
         self._tariff = self._read_profile("environment.tariff", written.get("tariff", 0.0))
@@ -83,7 +83,7 @@ class HorizonAdapter(StandingAdapter):
             if not own["coefficients"]:
                 raise invalid("environment.limits", f"none includes {member}", "a limit for every member")
 
-    def describe_terms(self) -> dict[str, object]:
+    def public_settings(self) -> dict[str, object]:
         return {"limits": self._limits}
 
     def list_capacities(self) -> dict[str, float]:
@@ -92,7 +92,7 @@ class HorizonAdapter(StandingAdapter):
     def list_resources(self, member: str) -> Collection[str]:
         return list(self._public[member]["coefficients"])
 
-    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         return {"function": str(values["function"])} if "function" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
@@ -110,7 +110,7 @@ class HorizonAdapter(StandingAdapter):
         tariff = given.pop("tariff", self._tariff)
         device = self._read_device(member, given, tariff, timed=pooled or bool(times))
         if pooled and kind == "load":
-            power, most = device["power"], self._to_power(member, fallback)
+            power, most = device["power"], self._max_power_within_shares(member, fallback)
             for value in power["values"] if isinstance(power, dict) else [power]:
                 if not 0.0 <= value <= most:
                     expected = f"0 to {most:g}: the fallback share must cover a load that follows no limit"
@@ -131,28 +131,28 @@ class HorizonAdapter(StandingAdapter):
         profiles = {key: given[key] for key in _PROFILES if isinstance(given.get(key), dict)}
         start = max((profile["start"] for profile in profiles.values()), default=0.0)
         horizon = self._horizon(int(start // self.network.interval))
-        sampled = {**given, **{key: horizon.sample(profile) for key, profile in profiles.items()}}
-        spec = self.vary(
-            {"environment.agents": {member: sampled}, "environment.tariff": horizon.sample(tariff)}
+        sampled = {**given, **{key: horizon.sample_profile(profile) for key, profile in profiles.items()}}
+        spec = self.scenario_with_changes(
+            {"environment.agents": {member: sampled}, "environment.tariff": horizon.sample_profile(tariff)}
         )
         device: dict[str, Any] = spec.environment.agents[member].model_dump(exclude_none=True)
 
         def locate(values: Mapping[str, object]) -> Table:
             return Table(f"environment.agents.{member}", values, horizon.periods, horizon.hours)
 
-        locate({"tariff": spec.environment.tariff}).profile("tariff")
+        locate({"tariff": spec.environment.tariff}).read_per_period("tariff")
         if device["device"] == "model":
             device = compile_model(locate(device), self.network.folder)
         relaxed = {"energy": 0.0, "low": -math.inf, "high": math.inf} if timed else {}
         check_device(locate({key: relaxed.get(key, value) for key, value in device.items()}))
-        locate(device).interval("low", "high")
+        locate(device).read_bounds("low", "high")
         return device | profiles
 
-    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         horizon, public, grants = self._horizon(occasion.number), self._public[member], None
         if self.network.pooled:
             grants = Grants(
-                lambda number: self._to_power(member, occasion.limit_of(number)),
+                lambda number: self._max_power_within_shares(member, occasion.limit_of(number)),
                 self.network.guard / self.network.interval,
                 tuple(self.step / weight for weight in public["coefficients"].values()),
             )
@@ -160,14 +160,14 @@ class HorizonAdapter(StandingAdapter):
         own = {
             **public,
             "device": plan.device,
-            "tariff": horizon.sample(private["tariff"]),
+            "tariff": horizon.sample_profile(private["tariff"]),
             "rule": private["rule"],
         }
         if grants is not None:
             return FirstPeriodBid(self.rules, own, plan, occasion, self.step)
         check_device(Table("input", plan.device, horizon.periods, horizon.hours))
         limits = {
-            name: {key: horizon.sample(bound) for key, bound in limit.items()}
+            name: {key: horizon.sample_profile(bound) for key, bound in limit.items()}
             for name, limit in self._limits.items()
         }
         return ScheduleBid(self.mechanism, {**self.rules, "limits": limits}, own, plan, occasion)
@@ -178,7 +178,7 @@ class HorizonAdapter(StandingAdapter):
     def _read_profile(self, key: str, value: Any) -> Any:
         return read_profile(key, value, self.network.interval, anchored=self.network.pooled)
 
-    def _to_power(self, member: str, shares: Vector) -> float:
+    def _max_power_within_shares(self, member: str, shares: Vector) -> float:
         """Return the largest power that stays within a member's share of each limit."""
         named = dict(zip(sorted(self._limits), shares, strict=True))
         return float(min(named[name] / a for name, a in self._public[member]["coefficients"].items()))

@@ -49,9 +49,9 @@ class ScheduleBid(RepeatedBid):
         super().__init__(mechanism, rules, private, occasion, names=["first period"])
         self._plan, self.terms = plan, Terms(maxima=(float(typed_input(private)["rule"] == "admm"),))
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         self.private = _adopt_rule(self.private, roll)
-        proposal = yield from super().play(config, roll)
+        proposal = yield from super().run_protocol(config, roll)
         result = {**(proposal.result or {}), **self._plan.report}
         if result["status"] == "infeasible":
             raise NoDecision("no schedules satisfy all limits in this horizon")
@@ -92,9 +92,9 @@ class FirstPeriodBid(Bid):
             (float(typed_input(private)["rule"] == "admm"), float(active)),
         )
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         pool, status, converged = np.array(roll.pool), "optimal", True
-        power, price, schedule = self._ration(roll), np.zeros(len(pool)), None
+        power, price, schedule = self._rationed_power(roll), np.zeros(len(pool)), None
         if roll.totals.maxima[1]:
             limits = {
                 j: {"upper": x}
@@ -106,7 +106,7 @@ class FirstPeriodBid(Bid):
             if status == "optimal":
                 schedule = list(result.allocation)
                 quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * typed_input(private)["hours"]
-                power, price = yield from self._settle(config.agent, roll, max(0.0, schedule[0]), quotes)
+                power, price = yield from self._correct_power_and_prices(config.agent, roll, max(0.0, schedule[0]), quotes)
         else:
             schedule = np.full(typed_rules(self._rules)["periods"], self._plan.device["power"]).tolist()
         supplies = schedule is not None and min(schedule) * self._weights.max() < -self._step
@@ -119,7 +119,7 @@ class FirstPeriodBid(Bid):
             result={"status": status, "plan": schedule, **self._plan.report},
         )
 
-    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
         stalled, supplies, infeasible = totals.maxima
         faults = {
             NOT_CONVERGED: stalled,
@@ -128,15 +128,15 @@ class FirstPeriodBid(Bid):
         figures = {"feasible": not infeasible, "payments": totals.sums[0]}
         return Verdict(tuple(text for text, found in faults.items() if found), figures)
 
-    def _ration(self, roll: RollCall) -> float:
+    def _rationed_power(self, roll: RollCall) -> float:
         """Return the power that this member gets when power is rationed. Each member first gets its
         demand, up to its guaranteed (fallback) share. Unused shares are then divided in proportion to the
         members' unmet demands.
         """
         kept, extra = np.reshape(roll.totals.sums, (2, -1))
-        return float(self._kept + self._extra * self._fit(extra, np.maximum(roll.pool - kept, 0.0)))
+        return float(self._kept + self._extra * self._scale_factor_to_fit(extra, np.maximum(roll.pool - kept, 0.0)))
 
-    def _settle(
+    def _correct_power_and_prices(
         self, member: str, roll: RollCall, power: float, quotes: Array
     ) -> Generator[Say, Heard, tuple[float, Array]]:
         """Return the first period's power and prices, corrected for small errors of the price search. The
@@ -145,9 +145,9 @@ class FirstPeriodBid(Bid):
         found = yield from convergecast(member, (self._weights * power).tolist(), quotes.tolist())
         load, pool = np.array(found.total), np.array(roll.pool)
         price = np.where(pool - load <= roll.members * self._step, found.maxima, 0.0)
-        return power * self._fit(load, pool), price
+        return power * self._scale_factor_to_fit(load, pool), price
 
-    def _fit(self, load: Array, room: Array) -> float:
+    def _scale_factor_to_fit(self, load: Array, room: Array) -> float:
         """Return the factor, at most 1, that scales ``load`` down to fit the available capacity ``room``.
         Only the shared limits that apply to this member are considered.
         """

@@ -45,7 +45,7 @@ class Grants:
     delay: float
     steps: Vector
 
-    def average(self, span: Horizon, power: float) -> Array:
+    def mean_power(self, span: Horizon, power: float) -> Array:
         """Return the mean power in each past period of ``span``, assuming that the device drew as much as
         its limit and its maximum ``power`` allowed.
         """
@@ -89,11 +89,11 @@ def plan_device(
         # requests each increase one period early. Shares are granted in multiples of a rounding unit, so each
         # request is rounded up to such a multiple.
         longer = replace(horizon, periods=horizon.periods + 1)
-        power = series(longer.sample(own["device"]["power"]), longer.periods)
+        power = series(longer.sample_profile(own["device"]["power"]), longer.periods)
         power = np.maximum(power[:-1], power[1:])
         power = np.max([np.ceil(np.round(power / step, 6)) * step for step in grants.steps], axis=0)
         return DevicePlan({"device": "load", "power": power.tolist()}, float(power[0]))
-    return DevicePlan({key: horizon.sample(value) for key, value in own["device"].items()})
+    return DevicePlan({key: horizon.sample_profile(value) for key, value in own["device"].items()})
 
 
 def _recall(
@@ -108,7 +108,7 @@ def _recall(
     if memory is not None and memory.get("report") == report:
         state, elapsed = memory["state"], horizon.first - memory["number"]
     elif "measured" in own["times"]:
-        state, elapsed = own["device"][key], math.floor(-horizon.locate(own["times"]["measured"]))
+        state, elapsed = own["device"][key], math.floor(-horizon.periods_until(own["times"]["measured"]))
     else:
         # Assume that the state is one interval old, because each decision is made one interval before it
         # takes effect.
@@ -124,15 +124,15 @@ def _plan_vehicle(
     device, times, periods = own["device"], own["times"], horizon.periods
     energy, power, gain = device["energy"], device["power"], device.get("efficiency", 1.0) * horizon.hours
     arrive = (
-        math.ceil(horizon.locate(times["arrive"])) if "arrive" in times else device.get("arrive", -math.inf)
+        math.ceil(horizon.periods_until(times["arrive"])) if "arrive" in times else device.get("arrive", -math.inf)
     )
     depart = (
-        math.floor(horizon.locate(times["depart"])) if "depart" in times else device.get("depart", periods)
+        math.floor(horizon.periods_until(times["depart"])) if "depart" in times else device.get("depart", periods)
     )
     if grants is not None:
         energy, past, memory = _recall(own, "energy", horizon, memory)
         offsets = np.arange(-past.periods, 0)
-        charged = grants.average(past, power)[(arrive <= offsets) & (offsets < depart)]
+        charged = grants.mean_power(past, power)[(arrive <= offsets) & (offsets < depart)]
         memory["state"] = energy = max(0.0, energy - gain * math.fsum(charged))
     arrive = max(arrive, 0)
     stay, planned = max(depart - arrive, 0), min(depart, periods) - arrive
@@ -203,11 +203,11 @@ def _plan_heat_pump(
         return retained * temperature + (1 - retained) * outside
 
     def sample(span: Horizon) -> list[list[float]]:
-        return [series(span.sample(device[key]), span.periods).tolist() for key in ("outside", "low", "high")]
+        return [series(span.sample_profile(device[key]), span.periods).tolist() for key in ("outside", "low", "high")]
 
     start, past, memory = _recall(own, "start", horizon, memory)
     outside, _, high = sample(past)
-    for k, granted in enumerate(grants.average(past, power).tolist()):
+    for k, granted in enumerate(grants.mean_power(past, power).tolist()):
         unheated = cool(start, outside[k])
         start = max(unheated, min(unheated + warming * granted, high[k]))  # a thermostat stops at ``high``
     outside, low, high = sample(horizon)

@@ -83,7 +83,7 @@ class Horizon:
         """The length of a period in hours."""
         return self.interval / 3600
 
-    def sample(self, profile: Any) -> Any:
+    def sample_profile(self, profile: Any) -> Any:
         """Return the value of the time series ``profile`` in the middle of each period. If ``profile`` is
         not a dict, return it unchanged.
         """
@@ -96,6 +96,6 @@ class Horizon:
             profile["values"], entries % count if profile["repeat"] else entries, mode="clip"
         ).tolist()
 
-    def locate(self, time: float) -> float:
+    def periods_until(self, time: float) -> float:
         """Return the number of periods from the start of the horizon to a time."""
         return round(time / self.interval - self.first, 4)

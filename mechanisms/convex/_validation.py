@@ -38,7 +38,7 @@ class Table:
             expected,
         )
 
-    def profile(self, name: str, default: float = 0.0) -> Array:
+    def read_per_period(self, name: str, default: float = 0.0) -> Array:
         """Return the value of the key ``name`` as an array over the periods. A single number is repeated."""
         value = self.values.get(name, default)
         if isinstance(value, list) and len(value) != self.periods:
@@ -49,11 +49,11 @@ class Table:
             )
         return series(value, self.periods)
 
-    def interval(self, low: str, high: str, default: float = 0.0) -> tuple[Array, Array]:
+    def read_bounds(self, low: str, high: str, default: float = 0.0) -> tuple[Array, Array]:
         """Return the per-period values of the keys ``low`` and ``high``. Raise Invalid if low
         exceeds high.
         """
-        lower, upper = self.profile(low, default), self.profile(high, np.inf)
+        lower, upper = self.read_per_period(low, default), self.read_per_period(high, np.inf)
         for period in np.flatnonzero(lower > upper):
             raise self.error(high, f"at least {low}, which is {lower[period]:g} in period {period}")
         return lower, upper
@@ -90,8 +90,8 @@ def read_members(table: Table, agents: Collection[str]) -> dict[str, float]:
         raise table.error("equal", "either equal, or upper and lower")
     if "agents" in limit and "coefficients" in limit:
         raise table.error("agents", "either agents or coefficients")
-    table.profile("equal")
-    table.interval("lower", "upper", -np.inf)
+    table.read_per_period("equal")
+    table.read_bounds("lower", "upper", -np.inf)
     members = limit.get("coefficients", dict.fromkeys(limit.get("agents", agents), 1.0))
     if len(members) < len(limit.get("agents", ())):
         raise table.error("agents", "each agent once")
@@ -110,7 +110,7 @@ def check_device(table: Table) -> None:
     if kind != "load" and (isinstance(power, list) or power < 0):
         raise table.error("power", "one number >= 0")
     for name in ("power", "linear", "u"):
-        table.profile(name)
+        table.read_per_period(name)
     if kind != "load":
         _CHECKS[kind](table)
 
@@ -146,10 +146,10 @@ def _check_battery(table: Table) -> None:
 
 
 def _check_heat_pump(table: Table) -> None:
-    own, (low, high) = table.values, table.interval("low", "high")
+    own, (low, high) = table.values, table.read_bounds("low", "high")
     retained = math.exp(-table.hours / (own["resistance"] * own["capacitance"]))
     coldest = warmest = own["start"]
-    for period, outside in enumerate(table.profile("outside")):
+    for period, outside in enumerate(table.read_per_period("outside")):
         coldest = retained * coldest + (1 - retained) * outside
         warmest = retained * warmest + (1 - retained) * (
             outside + own["resistance"] * own["cop"] * own["power"]
@@ -164,7 +164,7 @@ def _check_heat_pump(table: Table) -> None:
 
 
 def _check_generator(table: Table) -> None:
-    low, high = table.interval("low", "high")
+    low, high = table.read_bounds("low", "high")
     least, most, ramp = low[0], high[0], table.values.get("ramp", math.inf) * table.hours
     for period in range(1, table.periods):
         least, most = max(least - ramp, low[period]), min(most + ramp, high[period])
@@ -203,8 +203,8 @@ def _check_program(table: Table) -> None:
                 f"{height} x {n}: a row per {each} and a column per entry of q",
             )
     program = DEVICES["program"](table.periods, table.hours, **own)
-    if program.linear_rows < 0:
-        raise table.error("h", f"at least {len(program.h) - program.linear_rows} entries, for the cones")
+    if program.linear_row_count < 0:
+        raise table.error("h", f"at least {len(program.h) - program.linear_row_count} entries, for the cones")
     program, _ = program.normalise()
     if np.linalg.eigvalsh(program.P)[0] < -1e-10 * largest(np.abs(program.P)):
         raise table.error("P", f"a positive semidefinite matrix; {NOT_CONVEX}")

@@ -38,6 +38,6 @@ class ClearingDeviations(DeviationModel):
         price = planner.read_prices(first) * planner.hours
 
         def payoff(agent: str, strategy: Strategy, round_: int) -> float:
-            return -planner.least_outlay(agent, price, claimed=claim_factor(strategy))
+            return -planner.best_response_expense(agent, price, claimed=claim_factor(strategy))
 
         return {agent: partial(payoff, agent) for agent in agents}

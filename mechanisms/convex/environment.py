@@ -40,7 +40,7 @@ class Convex(Environment):
     agent_table = "environment.agents"
     capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the environment keys that make each named capacity an upper limit on the agents'
         total use.
         """
@@ -56,7 +56,7 @@ class Convex(Environment):
         def locate(values: Mapping[str, object], *keys: str) -> Table:
             return Table(key_path(("environment", *keys)), values, section["periods"], section["hours"])
 
-        locate(section).profile("tariff")
+        locate(section).read_per_period("tariff")
         check_agents("environment.agents", section["agents"], graph)
         members = {
             name: read_members(locate(limit, "limits", name), graph)
@@ -89,7 +89,7 @@ class Convex(Environment):
         from vicinal.mechanisms.convex._planner import Planner
 
         planner = Planner(game)
-        best = planner.solve()
+        best = planner.solve_optimal_schedules()
         return (
             None if best is None else {i: planner.tasks[i].program.use(z).tolist() for i, z in best.items()}
         )
@@ -102,7 +102,7 @@ class Convex(Environment):
 
         return -price_use(build_program(typed_input(own)), np.array(amounts))
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
         heading, device = "[environment.agents]  private", typed_input(own)["device"]
         if device["device"] == "program":

@@ -53,7 +53,7 @@ class _Outcome:
             self.traded + math.fsum(map(abs, self.costs.values())), planner.units.least_turnover
         )
         self.taxes = {
-            i: float(bill.sum()) - planner.share(i, self.price * self.load) for i, bill in bills.items()
+            i: float(bill.sum()) - planner.equal_share(i, self.price * self.load) for i, bill in bills.items()
         }
 
     def by_limit(self, values: Array) -> dict[str, list[float]]:
@@ -84,8 +84,8 @@ def judge(run: FinishedRun) -> dict[str, object]:
     }
     if status == "infeasible":
         return numbers | _explain_overload(outcome, tolerance)
-    best = planner.solve(outcome.turnover)
-    gains = [outcome.costs[i] + results[i]["tax"] - planner.least_outlay(i, outcome.price) for i in results]
+    best = planner.solve_optimal_schedules(outcome.turnover)
+    gains = [outcome.costs[i] + results[i]["tax"] - planner.best_response_expense(i, outcome.price) for i in results]
     return numbers | {
         "optimal_cost": best and math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items()),
         "turnover": outcome.turnover,
@@ -102,7 +102,7 @@ def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, object]:
     """
     planner, multipliers = outcome.planner, np.clip(outcome.price, -1.0, 1.0)
     above = float(outcome.excess.sum())
-    below = sum(planner.least_outlay(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
+    below = sum(planner.best_response_expense(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
     error = max(
         relative(above - below, above, outcome.traded, largest(planner.units.size)), outcome.violation
     )

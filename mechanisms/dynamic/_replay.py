@@ -28,11 +28,11 @@ def replay(game: Game) -> PlayHistory:
     inputs = dynamic_inputs(game)
     typed, players = payoffs.setting(game)
     solved = solver(dynamic_rules(game), players)
-    book = solved.book()
+    book = solved.solve_policy()
     actions: list[tuple[int, ...]] = []
     beliefs, reached = [typed.prior], 0.0
     for stage in range(book.terms.stages):
-        flat, regret = book.prescribed(stage, beliefs[-1])
+        flat, regret = book.action_probabilities(stage, beliefs[-1])
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
         types = payoffs.types(typed, inputs, actions)[-1]
         profile = tuple(
@@ -46,7 +46,7 @@ def replay(game: Game) -> PlayHistory:
         "players": players,
         "actions": actions,
         "beliefs": beliefs,
-        "residual": book.verify().residual,
+        "residual": book.measure_equilibrium_error().residual,
         "reached": reached,
         "sweeps": len(solved.swept),
         "table": book.mark,
@@ -60,7 +60,7 @@ def mismatches(run: FinishedRun) -> Iterator[str]:
         typed, players = payoffs.setting(game)
         history = replay(game)
         common = {**history, "play_rounds": 2 * dynamic_rules(game)["stages"] * (part.diameter or 0)}
-        scales = {"beliefs": 1.0, "residual": typed.scale, "reached": typed.scale}
+        scales = {"beliefs": 1.0, "residual": typed.largest_reward, "reached": typed.largest_reward}
         for agent in part.reported:
             own = [profile[players.index(agent)] for profile in history["actions"] if agent in players]
             for field, expected in (common | {"allocation": own}).items():

@@ -23,13 +23,13 @@ class GameAdapter(StandingAdapter):
 
     private_keys = ("types",)
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         players = self.spec.environment.players
         for member, player in players.items() if isinstance(players, dict) else ():
             if player.type is not None:
                 raise invalid(f"environment.players.{member}.type", "given", PRIVATE)
-        self._placeholders = self.build(self.spec)
-        self.check_forecast(self._placeholders)
+        self._placeholders = self.build_private_inputs(self.spec)
+        self.run_precheck(self._placeholders)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         own, section = self._placeholders[member], self.spec.environment

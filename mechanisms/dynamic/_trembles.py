@@ -69,9 +69,9 @@ class TremblingStage(StageGame):
     Each player's tremble weights are appended to the list of beliefs, so that the solver batches both alike.
     """
 
-    def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
+    def action_values(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
         """Return each action's expected payoff. Unplayed actions first get tiny probabilities, so that Bayes'
         rule defines the beliefs after them.
         """
         players = len(gamma)
-        return super().worth(pi[:players], list(map(add_trembles, gamma, pi[players:])), whom)
+        return super().action_values(pi[:players], list(map(add_trembles, gamma, pi[players:])), whom)

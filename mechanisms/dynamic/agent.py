@@ -117,13 +117,13 @@ def play(
     rules, me, secret = dynamic_rules(part), part.agent, str(dynamic_input(part)["secret"])
     players = playing(rules, state.agents)
     mine = players.index(me) if me in players else None
-    game, terms = games.of(rules, players), SolverSettings.of(rules)
+    game, terms = games.of(rules, players), SolverSettings.from_rules(rules)
     book = PolicyBook(
         game, terms, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
     )
     while state.stage < terms.stages:
         stage, pi = state.stage, state.beliefs[-1]
-        flat, regret = book.prescribed(stage, pi)
+        flat, regret = book.action_probabilities(stage, pi)
         gamma = tuple(g[:, :, 0] for g in split(game, flat[None]))
         known, value = _fingerprint(book, pi), None
         if mine is not None:
@@ -183,7 +183,7 @@ def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
     players = playing(rules, routes.agents)
     solved = solver(rules, players)
     book, sweeps = yield from tell(part.agent, routes.agents[0], solved, routes.diameter)
-    found = book.verify()
+    found = book.measure_equilibrium_error()
     if (doubt := doubtful(book, found)) is not None and not rules.get("unguaranteed"):
         raise NoEquilibrium(doubt)
     return _State(

@@ -58,7 +58,7 @@ class SolverSettings:
     relative: bool = False
 
     @classmethod
-    def of(cls, rules: DynamicGameRules) -> SolverSettings:
+    def from_rules(cls, rules: DynamicGameRules) -> SolverSettings:
         """Read the settings from the public rules."""
         return cls(
             endless=rules["endless"],
@@ -71,12 +71,12 @@ class SolverSettings:
             relative=rules.get("relative", False),
         )
 
-    def scale(self, game: TypedGame) -> float:
+    def reward_scale(self, game: TypedGame) -> float:
         """Return the reference magnitude of rewards. The solver's tolerances are fractions of this value.
 
         This is the game's largest absolute reward, raised to at least 1 unless ``relative`` is set.
         """
-        return game.scale if self.relative else max(1.0, game.scale)
+        return game.largest_reward if self.relative else max(1.0, game.largest_reward)
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +123,7 @@ class PolicyBook:
         """The grid of public beliefs at which strategies and payoffs are tabulated."""
         return grid(self.game.types, self.terms.grid, self.more)
 
-    def ahead(self, stage: int) -> Array | None:
+    def continuation_values(self, stage: int) -> Array | None:
         """Return the expected payoffs from the stages after ``stage`` (counted from 0), at every belief on
         the grid. Return None for the last stage of a finite game.
         """
@@ -132,13 +132,13 @@ class PolicyBook:
         left = self.terms.stages - 2 - stage
         return self.tables[left].values if left >= 0 else None
 
-    def outlook(self, ahead: Array | None) -> StageGame:
+    def stage_game(self, ahead: Array | None) -> StageGame:
         """Build the one-stage game that the players face, given their expected payoffs from all later stages
         (``ahead``).
         """
         return outlook(self.game, self.terms, self.grid, ahead)
 
-    def verify(self) -> PolicyVerification:
+    def measure_equilibrium_error(self) -> PolicyVerification:
         """Measure how far the stored solution is from an exact equilibrium, over all stages.
 
         The regret is the largest gain from switching to another action. The Bellman error is the largest gap
@@ -147,8 +147,8 @@ class PolicyBook:
         beliefs = self.grid.beliefs()
         residual, at, bellman = -1.0, 0, 0.0
         for k, table in enumerate(self.tables):
-            ahead = self.ahead(0 if self.terms.endless else self.terms.stages - 1 - k)
-            values, regrets = evaluate(self.outlook(ahead), beliefs, table.theta)
+            ahead = self.continuation_values(0 if self.terms.endless else self.terms.stages - 1 - k)
+            values, regrets = evaluate(self.stage_game(ahead), beliefs, table.theta)
             if float(regrets.max()) > residual:
                 residual, at = float(regrets.max()), int(regrets.argmax())
             bellman = max(bellman, float(np.abs(values - table.values).max()))
@@ -156,7 +156,7 @@ class PolicyBook:
             residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman
         )
 
-    def prescribed(self, stage: int, pi: Beliefs) -> tuple[Array, float]:
+    def action_probabilities(self, stage: int, pi: Beliefs) -> tuple[Array, float]:
         """Return each player's equilibrium action probabilities by type, at the public beliefs ``pi``.
 
         Grid points are looked up. Elsewhere the stage game is solved with interpolated continuation values,
@@ -173,14 +173,14 @@ class PolicyBook:
         if key not in _PLAYED:
             if len(_PLAYED) >= MOST_KEPT:
                 _PLAYED.clear()
-            (_PLAYED[key],) = self.solved(stage, [pi])
+            (_PLAYED[key],) = self.solve_at_beliefs(stage, [pi])
         return _PLAYED[key]
 
-    def solved(self, stage: int, many: Sequence[Beliefs]) -> list[tuple[Array, float]]:
+    def solve_at_beliefs(self, stage: int, many: Sequence[Beliefs]) -> list[tuple[Array, float]]:
         """Return the equilibrium action probabilities and their largest regret at each of several beliefs.
         Rounding errors may depend on which beliefs are solved together.
         """
-        alike, found = self.game.alike, self._on_grid(stage, many)
+        alike, found = self.game.alike, self._look_up_grid_strategies(stage, many)
         if len(found) == len(many):
             return [found[k] for k in range(len(many))]
         orders = [
@@ -193,16 +193,16 @@ class PolicyBook:
             batches.setdefault(groups_of([pi[i] for i in order], alike=alike), []).append(k)
         for groups, members in batches.items():
             beliefs = [np.array([many[k][orders[k][j]] for k in members]).T for j in range(len(groups))]
-            slots = Slots(self.outlook(self.ahead(stage)), groups)
+            slots = Slots(self.stage_game(self.continuation_values(stage)), groups)
             best = equilibrium(slots, beliefs, self.terms.tolerance)
-            rules = slots.split(best.flat)
+            rules = slots.split_by_player(best.flat)
             for column, k in enumerate(members):
                 place = {i: j for j, i in enumerate(orders[k])}
                 flat = np.concatenate([rules[place[i]][:, :, column].ravel() for i in range(len(groups))])
                 found[k] = flat, float(best.residual[column])
         return [found[k] for k in range(len(many))]
 
-    def _on_grid(self, stage: int, many: Sequence[Beliefs]) -> dict[int, tuple[Array, float]]:
+    def _look_up_grid_strategies(self, stage: int, many: Sequence[Beliefs]) -> dict[int, tuple[Array, float]]:
         """Look up the precomputed strategies for a list of beliefs, skipping beliefs that are not grid
         points.
 
@@ -210,7 +210,7 @@ class PolicyBook:
         """
         at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
         for j, axis in enumerate(self.grid.axes):
-            places, weights = axis.between(np.array([pi[j] for pi in many]).T)
+            places, weights = axis.interpolation_weights(np.array([pi[j] for pi in many]).T)
             nearest = np.argmax(weights, axis=0)
             place = np.array(places)[nearest, np.arange(len(many))]
             apart = np.abs(axis.points[place] - np.array([pi[j] for pi in many])).max(axis=1)
@@ -221,7 +221,7 @@ class PolicyBook:
         table = self.tables[0 if self.terms.endless else self.terms.stages - 1 - stage]
         beliefs = [np.array([many[k][j] for k in there]).T for j in range(len(self.game.agents))]
         theta = table.theta[at[there]]
-        _, regrets = evaluate(self.outlook(self.ahead(stage)), beliefs, theta)
+        _, regrets = evaluate(self.stage_game(self.continuation_values(stage)), beliefs, theta)
         return {k: (theta[n], float(regrets[n])) for n, k in enumerate(there)}
 
 
@@ -229,7 +229,7 @@ def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Ar
     """Build the one-stage game that the players face, given their expected payoffs from all later stages
     (``ahead``).
     """
-    unit = game.scale if terms.relative and game.scale else 1.0
+    unit = game.largest_reward if terms.relative and game.largest_reward else 1.0
     return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 

@@ -38,7 +38,7 @@ class DynamicGameDeviations(DeviationModel):
         from vicinal.runner.errors import UserError
 
         _, players = setting(game)
-        everything = reach.reach(solver(dynamic_rules(game), players).book())
+        everything = reach.reach(solver(dynamic_rules(game), players).solve_policy())
         if everything is None:
             raise UserError(f"the game can reach more than {reach.MOST} beliefs; reduce environment.stages")
         if strangers := [i for i in agents if i not in players]:
@@ -53,7 +53,7 @@ class DynamicGameDeviations(DeviationModel):
                     pmf = strategy.act(gamma, x, stage) if hasattr(strategy, "act") else gamma[x]
                     return float(q @ pmf)
 
-                return float(whole.worth(players.index(agent), choose)[kind])
+                return float(whole.expected_payoffs(players.index(agent), choose)[kind])
 
             return payoff
 

@@ -85,11 +85,11 @@ class ExplicitGame(Environment):
         """
         return best_stage(game)
 
-    def worth(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
         """Return each agent's discounted reward, which depends on the actions of all players."""
         return payoffs(game, amounts)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's initial type, for display."""
         kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
         return "[environment.players]  private: the initial type", kind
@@ -161,7 +161,7 @@ class ContributionGame(ExplicitGame):
         types = {i: o["cost"] for i, o in own.items() if "cost" in o}
         return {"environment": {**plain, "types": types}, **_mechanism(spec)}
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's cost, for display."""
         kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
         return "[environment.types]  private: the cost of contributing", kind

@@ -2,7 +2,7 @@
 that the public beliefs are updated with those same probabilities.
 
 The search is vectorised over beliefs and support patterns. Its results are only candidates until they pass
-``PolicyBook.verify``, which every agent applies to the tables it receives.
+``PolicyBook.measure_equilibrium_error``, which every agent applies to the tables it receives.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Slots:
         for i in self.first:
             self.starts.append(self.starts[-1] + game.types[i] * game.actions[i])
 
-    def split(self, flat: Array) -> list[Array]:
+    def split_by_player(self, flat: Array) -> list[Array]:
         """Split the flat action probabilities into one array (types, actions, batch) per player."""
         game = self.outlook.game
         rules = [
@@ -92,12 +92,12 @@ class Slots:
         ]
         return [rules[g] for g in self.groups]
 
-    def judged(self, pi: Sequence[Array], flat: Array) -> Array:
+    def regret_of(self, pi: Sequence[Array], flat: Array) -> Array:
         """Return how far the given strategies are from an equilibrium at each belief. The measure is regret:
         the most that any type of any player can gain by switching to another action.
         """
-        gamma = self.split(flat)
-        worth = self.outlook.worth(pi, gamma, self.first)
+        gamma = self.split_by_player(flat)
+        worth = self.outlook.action_values(pi, gamma, self.first)
         each = [regret(w, gamma[i]).max(axis=0) for w, i in zip(worth, self.first, strict=True)]
         worst: Array = np.max(each, axis=0)
         return worst
@@ -147,7 +147,7 @@ def _search_trembles(
         weights = [np.tile(options[group], left.size) for group in slots.groups]
         beliefs = [np.repeat(p[:, left], count, axis=1) for p in pi]
         tried = _search(Slots(stage, slots.groups), [*beliefs, *weights], tolerance, None)
-        gamma = slots.split(tried.flat)
+        gamma = slots.split_by_player(tried.flat)
         flat = np.concatenate([np.concatenate(add_trembles(gamma[i], weights[i])) for i in slots.first])
         valid = (tried.residual <= tolerance).reshape(-1, count)
         solved = valid.any(axis=1)
@@ -261,8 +261,8 @@ def _keep(
 
     The best candidate is the first that is an equilibrium or, if none is, the one with the least regret.
     """
-    flat = each.filled(which, free)
-    residual = slots.judged([p[:, left[rows]] for p in pi], flat)
+    flat = each.build_action_probabilities(which, free)
+    residual = slots.regret_of([p[:, left[rows]] for p in pi], flat)
     # Reject candidate strategies with a negative probability. These can arise with three or more actions,
     # because one action's probability is computed as 1 minus the sum of the others.
     residual = np.where(np.isfinite(residual) & (flat.min(axis=0) >= 0.0), residual, np.inf)
@@ -292,7 +292,7 @@ def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free:
     worth = np.concatenate(
         [
             w.reshape(-1, free.shape[1]) / slots.outlook.unit
-            for w in slots.outlook.worth(pi, slots.split(each.filled(which, free)), slots.first)
+            for w in slots.outlook.action_values(pi, slots.split_by_player(each.build_action_probabilities(which, free)), slots.first)
         ]
     )
     every = np.arange(free.shape[1])

@@ -68,8 +68,8 @@ def judge(run: FinishedRun) -> dict[str, object]:
     game = run.game.among(part.agents)
     first = cast("PlayHistory", run.results[part.reported[0]])
     typed, players = paying.setting(game)
-    book = solver(dynamic_rules(game), players).book()
-    verdict, terms = book.verify(), book.terms
+    book = solver(dynamic_rules(game), players).solve_policy()
+    verdict, terms = book.measure_equilibrium_error(), book.terms
     if not _well_formed(first, typed, terms.stages):
         # The agent's result is malformed, so compute the statistics from a central replay of the game. The
         # run still fails its checks, because the differences from the replay are recorded in `misreported`.
@@ -80,7 +80,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
     pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
     for stage, profile in enumerate(actions):
         wrong = max(wrong, _apart(pi, reported[stage]))
-        flat, _ = book.prescribed(stage, pi)
+        flat, _ = book.action_probabilities(stage, pi)
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
         due = tuple(
             draws.action(dynamic_inputs(game)[i]["secret"], stage, gamma[k][types[stage][k]])
@@ -88,7 +88,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         )
         astray += due != profile
         now = tuple(map(np.array, pi))
-        if typed.static:
+        if typed.has_constant_types:
             drift = max(drift, _drift(typed, now, gamma, terms.unexpected))
         pi = tuple(tuple(map(float, b)) for b in public.after(typed, now, gamma, profile, terms.unexpected))
     wrong = max(wrong, _apart(pi, reported[-1]))
@@ -111,8 +111,8 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "bellman": verdict.bellman,
         "reached": float(first["reached"]),
         "gain": None if everything is None else reach.gain(everything),
-        "approximate": 0.0 if everything is None or everything.off <= ON else everything.allowed(),
-        "scale": terms.scale(typed),
+        "approximate": 0.0 if everything is None or everything.max_distance_from_grid <= ON else everything.deviation_gain_bound(),
+        "scale": terms.reward_scale(typed),
         "astray": astray,
         "wrong": wrong,
         "same_table": first["table"] == book.mark,
@@ -124,7 +124,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
 
 def _well_formed(result: PlayHistory, typed: TypedGame, stages: int) -> bool:
     """Return whether a result has possible actions, and beliefs of the right shape, for every stage."""
-    profiles = typed.profiles()
+    profiles = typed.action_profiles()
     possible = [tuple(profile) in profiles for profile in result["actions"]]
     shapes = [tuple(map(len, pi)) for pi in result["beliefs"]]
     return possible == [True] * stages and shapes == [typed.types] * (stages + 1)

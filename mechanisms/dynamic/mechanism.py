@@ -120,7 +120,7 @@ class DynamicGame(Mechanism):
             expected = "a smaller number, or fewer players: all patterns are tried at all beliefs"
             raise Invalid(Problem("mechanism.grid", got, expected))
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Solve the game before the run, and check that there is an equilibrium at every belief on the grid.
         The solution is cached for evaluating the run afterwards.
         """
@@ -129,8 +129,8 @@ class DynamicGame(Mechanism):
         rules = dynamic_rules(game)
         players = playing(rules, sorted(game.private))
         solved = solver(rules, players)
-        book = solved.book()
-        found = book.verify()
+        book = solved.solve_policy()
+        found = book.measure_equilibrium_error()
         return Precheck(
             facts={
                 "players": ", ".join(players),

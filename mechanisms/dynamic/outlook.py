@@ -42,7 +42,7 @@ class StageGame:
     unexpected: str
     unit: float = 1.0
 
-    def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
+    def action_values(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
         """Return the expected payoff of every action for every type, including later stages. There is one
         array (types, actions, batch) for each player in ``whom``.
 
@@ -55,30 +55,30 @@ class StageGame:
         joint, action = [c[0] for c in chances], [c[1] for c in chances]
         found = [np.zeros_like(gamma[i]) for i in whom]
         for out, i in zip(found, whom, strict=True):
-            self._now(out, i, joint, action)
+            self._add_immediate_rewards(out, i, joint, action)
         if self.ahead is None or not game.delta:
             return found
         told = [posterior(pi[j], joint[j], action[j], self.unexpected) for j in range(len(pi))]
         around = (
             [
-                [axis.between(told[j][a]) for a in range(game.actions[j])]
+                [axis.interpolation_weights(told[j][a]) for a in range(game.actions[j])]
                 for j, axis in enumerate(self.grid.axes)
             ]
-            if game.static
+            if game.has_constant_types
             else []
         )
         first = [sum(game.types[:i]) for i in range(len(pi))]
-        for profile in game.profiles():
-            if game.static:
+        for profile in game.action_profiles():
+            if game.has_constant_types:
                 near = [around[j][a] for j, a in enumerate(profile)]
             else:
                 near = [
-                    axis.between(moved(game, j, told[j][profile[j]], profile))
+                    axis.interpolation_weights(moved(game, j, told[j][profile[j]], profile))
                     for j, axis in enumerate(self.grid.axes)
                 ]
-            later = self.grid.read(self.ahead, near)
+            later = self.grid.interpolate(self.ahead, near)
             for out, i in zip(found, whom, strict=True):
-                others = self._others(action, i, profile)
+                others = self._others_action_probability(action, i, profile)
                 kernel = game.kernels[i]
                 for x in range(game.types[i]):
                     if kernel is None:
@@ -89,24 +89,24 @@ class StageGame:
                     out[x, profile[i]] += others * (game.delta * mine)
         return found
 
-    def _now(self, out: Array, i: int, joint: Sequence[Array], action: Sequence[Array]) -> None:
+    def _add_immediate_rewards(self, out: Array, i: int, joint: Sequence[Array], action: Sequence[Array]) -> None:
         game, rewards = self.game, self.game.rewards[i]
         if game.alone:
-            for profile in game.profiles():
-                others = self._others(action, i, profile)
+            for profile in game.action_profiles():
+                others = self._others_action_probability(action, i, profile)
                 for x in range(game.types[i]):
                     at = tuple(x if j == i else 0 for j in range(len(game.agents)))
                     out[x, profile[i]] += others * (self.weight * float(rewards[at + profile]))
             return
         for types in itertools.product(*map(range, game.types)):
-            for profile in game.profiles():
+            for profile in game.action_profiles():
                 pays = self.weight * float(rewards[types + profile])
                 if pays:
                     chance = [joint[j][types[j], a] for j, a in enumerate(profile) if j != i]
                     out[types[i], profile[i]] += (product(chance) if chance else 1.0) * pays
 
     @staticmethod
-    def _others(action: Sequence[Array], i: int, profile: tuple[int, ...]) -> Array | float:
+    def _others_action_probability(action: Sequence[Array], i: int, profile: tuple[int, ...]) -> Array | float:
         chance = [action[j][a] for j, a in enumerate(profile) if j != i]
         return product(chance) if chance else 1.0
 

@@ -44,7 +44,7 @@ class Patterns:
     def __len__(self) -> int:
         return len(self.base)
 
-    def filled(self, which: Index, free: Array) -> Array:
+    def build_action_probabilities(self, which: Index, free: Array) -> Array:
         """Build the complete action probabilities of a batch of candidate strategies, one column per
         candidate.
 

@@ -62,10 +62,10 @@ def best_stage(game: Game) -> dict[str, list[float]] | None:
     """
     inputs = dynamic_inputs(game)
     typed, players = setting(game)
-    if not typed.static:
+    if not typed.has_constant_types:
         return None
     kind = tuple(int(inputs[i]["type"]) for i in players)
-    best = max(typed.profiles(), key=lambda profile: sum(float(r[kind + profile]) for r in typed.rewards))
+    best = max(typed.action_profiles(), key=lambda profile: sum(float(r[kind + profile]) for r in typed.rewards))
     chosen = dict(zip(players, best, strict=True))
     return {
         i: [float(chosen[i])] * dynamic_rules(game)["stages"] if i in chosen else [] for i in sorted(inputs)

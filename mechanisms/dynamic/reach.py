@@ -59,7 +59,7 @@ class ReachableBeliefs:
     regret: float
 
     @property
-    def beliefs(self) -> list[Beliefs]:
+    def non_final_beliefs(self) -> list[Beliefs]:
         """The public beliefs that play can reach and from which the game continues. The solver needs expected
         payoffs at these beliefs.
 
@@ -70,18 +70,18 @@ class ReachableBeliefs:
         return [*every, *self.last] if self.book.terms.endless else every
 
     @property
-    def off(self) -> float:
+    def max_distance_from_grid(self) -> float:
         """The largest distance of a reachable belief from the solver's grid of beliefs. Expected payoffs are
         exact on the grid and interpolated elsewhere.
         """
         worst = 0.0
         for j, axis in enumerate(self.book.grid.axes):
-            own = np.unique(np.array([pi[j] for pi in self.beliefs]), axis=0)
+            own = np.unique(np.array([pi[j] for pi in self.non_final_beliefs]), axis=0)
             apart = np.abs(own[:, None] - axis.points[None]).max(axis=2).min(axis=1)
             worst = max(worst, float(apart.max()))
         return worst
 
-    def worth(self, i: int, choose: Callable[[Array, Array, int, int], float]) -> Array:
+    def expected_payoffs(self, i: int, choose: Callable[[Array, Array, int, int], float]) -> Array:
         """Return player i's expected total payoff under the strategy ``choose``, for each initial type.
 
         Args:
@@ -94,14 +94,14 @@ class ReachableBeliefs:
         for stage in reversed(range(len(self.stages))):
             here = np.zeros((len(self.stages[stage]), game.types[i]))
             for n, node in enumerate(self.stages[stage]):
-                q = self._actions(node, i, ahead)
+                q = self._action_values(node, i, ahead)
                 for x in range(game.types[i]):
                     here[n, x] = choose(q[x], node.gamma[i], x, stage)
             ahead = here
         result: Array = ahead[0]
         return result
 
-    def allowed(self) -> float:
+    def deviation_gain_bound(self) -> float:
         """Return an upper bound on any player's gain from deviating. It follows from the errors of the
         computed strategies and payoffs at the reachable beliefs.
 
@@ -115,7 +115,7 @@ class ReachableBeliefs:
             for i, types in enumerate(self.book.game.types):
                 own = slice(first, first + types)
                 for n, node in enumerate(self.stages[stage]):
-                    q = self._actions(node, i, ahead[:, own])
+                    q = self._action_values(node, i, ahead[:, own])
                     rule = (q * node.gamma[i]).sum(axis=1)
                     regret, off = q.max(axis=1) - rule, np.abs(rule - here[n, own])
                     worst = max(worst, float((regret + 2.0 * off).max()))
@@ -123,12 +123,12 @@ class ReachableBeliefs:
             found, ahead = worst + self.book.game.delta * found, here
         return found
 
-    def _actions(self, node: BeliefNode, i: int, ahead: Array) -> Array:
+    def _action_values(self, node: BeliefNode, i: int, ahead: Array) -> Array:
         """Return player i's expected payoff for each type and action, at the public beliefs of ``node``."""
-        game, weight = self.book.game, self.book.outlook(None).weight
+        game, weight = self.book.game, self.book.stage_game(None).weight
         q = np.zeros((game.types[i], game.actions[i]))
         others = [j for j in range(len(game.agents)) if j != i]
-        for profile in game.profiles():
+        for profile in game.action_profiles():
             chance = [np.array(node.pi[j]) * node.gamma[j][:, profile[j]] for j in others]
             likely = float(np.prod([c.sum() for c in chance]))
             kernel = game.kernels[i]
@@ -162,7 +162,7 @@ def reach(book: PolicyBook) -> ReachableBeliefs | None:
             if terms.endless and stages:
                 break
             return None
-        found = book.solved(stage, level)
+        found = book.solve_at_beliefs(stage, level)
         following: dict[Beliefs, int] = {}
         nodes: list[BeliefNode] = []
         next_level: list[Beliefs] = []
@@ -170,7 +170,7 @@ def reach(book: PolicyBook) -> ReachableBeliefs | None:
             regret = max(regret, residual)
             gamma = tuple(g[:, :, 0] for g in split(game, flat[None]))
             then = {}
-            for profile in game.profiles():
+            for profile in game.action_profiles():
                 moved = public.after(game, tuple(map(np.array, pi)), gamma, profile, terms.unexpected)
                 beliefs = tuple(tuple(map(float, belief)) for belief in moved)
                 key = tuple(tuple(round(p, SAME) for p in belief) for belief in beliefs)
@@ -190,11 +190,11 @@ def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
 
     The result has one row per belief, and one column for each type of each player.
     """
-    table = book.ahead(stage - 1)
+    table = book.continuation_values(stage - 1)
     if table is None:
         return np.zeros((len(beliefs), sum(book.game.types)))
-    around = [axis.between(np.array([pi[j] for pi in beliefs]).T) for j, axis in enumerate(book.grid.axes)]
-    return book.grid.read(table, around)
+    around = [axis.interpolation_weights(np.array([pi[j] for pi in beliefs]).T) for j, axis in enumerate(book.grid.axes)]
+    return book.grid.interpolate(table, around)
 
 
 def played(q: Array, gamma: Array, x: int, stage: int) -> float:
@@ -213,7 +213,7 @@ def best(q: Array, gamma: Array, x: int, stage: int) -> float:
 def gain(everything: ReachableBeliefs) -> float:
     """Return the largest expected gain that any type of any agent can get by deviating."""
     gains = [
-        everything.worth(i, best) - everything.worth(i, played)
+        everything.expected_payoffs(i, best) - everything.expected_payoffs(i, played)
         for i in range(len(everything.book.game.agents))
     ]
     return max(0.0, *(float(g.max()) for g in gains))

@@ -59,7 +59,7 @@ def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Arr
     """
     game = outlook.game
     gamma = split(game, theta)
-    worth = outlook.worth(pi, gamma, range(len(pi)))
+    worth = outlook.action_values(pi, gamma, range(len(pi)))
     values = [total(np.moveaxis(w * g, 1, 0)) for w, g in zip(worth, gamma, strict=True)]
     worst = [regret(w, g).max(axis=0) for w, g in zip(worth, gamma, strict=True)]
     return joined(values), np.max(worst, axis=0)
@@ -91,7 +91,7 @@ class Sweep:
         self.classes = {groups: np.array(points) for groups, points in classes.items()}
         self.last: dict[tuple[int, ...], StageEquilibria] = {}
 
-    def back(self, outlook: StageGame) -> tuple[PolicyTable, Array]:
+    def solve_stage(self, outlook: StageGame) -> tuple[PolicyTable, Array]:
         """Solve one stage. Return its strategies and payoffs, and the regret, at every belief on the grid."""
         game, size = self.game, self.grid.size
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
@@ -101,7 +101,7 @@ class Sweep:
             pi = [belief[:, points] for belief in self.beliefs]
             found = equilibrium(slots, pi, self.tolerance, self.last.get(groups))
             self.last[groups] = found
-            theta[points] = joined(slots.split(found.flat))
+            theta[points] = joined(slots.split_by_player(found.flat))
             residual[points] = found.residual
         if self.order is not None:
             width = game.types[0] * game.actions[0]

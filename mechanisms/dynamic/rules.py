@@ -63,16 +63,16 @@ class TypedGame:
         return bool((self.rewards[i] == first).all())
 
     @property
-    def static(self) -> bool:
+    def has_constant_types(self) -> bool:
         """Whether all types are constant over time."""
         return all(kernel is None for kernel in self.kernels)
 
-    def profiles(self) -> list[tuple[int, ...]]:
+    def action_profiles(self) -> list[tuple[int, ...]]:
         """Return all combinations of one action per player."""
         return list(itertools.product(*map(range, self.actions)))
 
     @property
-    def scale(self) -> float:
+    def largest_reward(self) -> float:
         """The largest absolute reward."""
         return max(float(np.abs(reward).max()) for reward in self.rewards)
 
@@ -140,7 +140,7 @@ def _alike(game: TypedGame) -> bool:
     n = len(game.agents)
     if (
         n < 2
-        or not game.static
+        or not game.has_constant_types
         or len({*game.types}) > 1
         or len({*game.actions}) > 1
         or len({*game.tried}) > 1

@@ -74,7 +74,7 @@ class ContributionEnvironment(HorizonSection):
     )
 
     @model_validator(mode="after")
-    def _ordered(self) -> ContributionEnvironment:
+    def _check_cost_order(self) -> ContributionEnvironment:
         if any(b >= a for a, b in zip(self.costs, self.costs[1:], strict=False)):
             raise crossed("costs", list(self.costs), "decreasing numbers, the highest cost first")
         return self

@@ -38,7 +38,7 @@ class Simplex:
     points: Array
     place: Index
 
-    def between(self, belief: Array) -> tuple[list[Index], list[Array]]:
+    def interpolation_weights(self, belief: Array) -> tuple[list[Index], list[Array]]:
         """Return the grid points that surround each belief, and their interpolation weights. A belief over n
         types is interpolated from n points.
 
@@ -122,7 +122,7 @@ class BeliefGrid:
         """The total number of grid points."""
         return int(np.prod(self.shape))
 
-    def bytes(self, actions: Sequence[int]) -> int:
+    def table_bytes(self, actions: Sequence[int]) -> int:
         """Return the size in bytes of one stage's strategies and payoffs on this grid, given each agent's
         number of actions.
         """
@@ -137,13 +137,13 @@ class BeliefGrid:
         at = np.unravel_index(np.arange(self.size), self.shape)
         return [np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, at, strict=True)]
 
-    def read(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
+    def interpolate(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
         """Interpolate the values in ``table`` from the grid points to other beliefs, giving one row per
         belief.
 
         Args:
             table: (points, values) the values at the grid points.
-            around: the result of ``Simplex.between`` for each agent.
+            around: the result of ``Simplex.interpolation_weights`` for each agent.
         """
         found: Array | None = None
         for corner in itertools.product(*(range(len(places)) for places, _ in around)):

@@ -66,7 +66,7 @@ class Solver:
         self._work = _solving(game, terms)
         self._book: PolicyBook | None = None
 
-    def sweep(self, k: int) -> SweepSummary | None:
+    def run_to_sweep(self, k: int) -> SweepSummary | None:
         """Run the backward recursion through iteration k (from 0), and return that iteration's summary.
         Return None if the solver needs fewer iterations.
         """
@@ -77,16 +77,16 @@ class Solver:
                 self._book = stop.value
         return self.swept[k] if k < len(self.swept) else None
 
-    def book(self) -> PolicyBook:
+    def solve_policy(self) -> PolicyBook:
         """Finish solving the game, and return the strategies and expected payoffs of all stages."""
         while self._book is None:
-            self.sweep(len(self.swept))
+            self.run_to_sweep(len(self.swept))
         return self._book
 
 
 def solver(rules: DynamicGameRules, agents: Sequence[AgentId]) -> Solver:
     """Return the cached solver for the game with these rules and players."""
-    told = {"game": rules["game"], "terms": asdict(SolverSettings.of(rules))}
+    told = {"game": rules["game"], "terms": asdict(SolverSettings.from_rules(rules))}
     return _solver(json.dumps(told, sort_keys=True), tuple(sorted(agents)))
 
 
@@ -104,18 +104,18 @@ def _solving(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, 
     equilibrium, the previous solution is returned.
     """
     more, last = _started(game), None
-    most = terms.tolerance * terms.scale(game)
+    most = terms.tolerance * terms.reward_scale(game)
     for turn in range(terms.refine + 1):
         where = grid(game.types, terms.grid, more)
         sweeping = _endless if terms.endless else _finite
         tables = yield from sweeping(game, terms, where, last)
         book = PolicyBook(game, terms, more, tuple(tables))
-        if book.verify().residual > most:
+        if book.measure_equilibrium_error().residual > most:
             return last or book
         if turn == terms.refine:
             break
         reached = _reached(book)
-        if reached is None or grid(game.types, terms.grid, reached).bytes(game.actions) > MOST_BYTES:
+        if reached is None or grid(game.types, terms.grid, reached).table_bytes(game.actions) > MOST_BYTES:
             break
         more, last = reached, book
     return book
@@ -126,7 +126,7 @@ def _finite(
 ) -> Generator[SweepSummary, None, list[PolicyTable]]:
     sweep, ahead, tables = Sweep(game, where, terms.tolerance), None, []
     for _ in range(terms.stages):
-        table, residual = sweep.back(outlook(game, terms, where, ahead))
+        table, residual = sweep.solve_stage(outlook(game, terms, where, ahead))
         yield SweepSummary(_change(table.values, ahead), float(residual.max()))
         ahead = table.values
         tables.append(table)
@@ -139,21 +139,21 @@ def _endless(
     sweep, patience, since = Sweep(game, where, terms.tolerance), PATIENCE, 0
     ahead: Array | None = None
     if last is not None:
-        around = [axis.between(pi) for axis, pi in zip(last.grid.axes, where.beliefs(), strict=True)]
-        ahead = last.grid.read(last.tables[0].values, around)
+        around = [axis.interpolation_weights(pi) for axis, pi in zip(last.grid.axes, where.beliefs(), strict=True)]
+        ahead = last.grid.interpolate(last.tables[0].values, around)
     before: Any = None
     carried = np.inf
     for _ in range(terms.sweeps):
-        table, residual = sweep.back(outlook(game, terms, where, ahead))
+        table, residual = sweep.solve_stage(outlook(game, terms, where, ahead))
         change = _change(table.values, ahead)
         yield SweepSummary(change, float(residual.max()))
-        if change <= STILL * terms.scale(game):
+        if change <= STILL * terms.reward_scale(game):
             break
         pattern = (table.theta > PURE) * 1 + (table.theta >= 1.0 - PURE)
         settled, since = before is not None and bool((pattern == before).all()), since + 1
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
-        if settled and since >= patience and change <= SLOW * terms.scale(game):
+        if settled and since >= patience and change <= SLOW * terms.reward_scale(game):
             # Extrapolate the payoffs less often if it does not speed up convergence. If the change per
             # iteration has not halved since the previous extrapolation, double the wait before the next one.
             patience = 2 * patience if change > 0.5 * carried else patience
@@ -177,9 +177,9 @@ def _reached(book: PolicyBook) -> More | None:
     the grid already, if there are too many, or if a player has more than two types.
     """
     everything = reach.reach(book)
-    if everything is None or everything.off <= ON or any(k > 2 for k in book.game.types):
+    if everything is None or everything.max_distance_from_grid <= ON or any(k > 2 for k in book.game.types):
         return None
-    every = everything.beliefs
+    every = everything.non_final_beliefs
     own = [{pi[j][0] for pi in every} if k == 2 else set[float]() for j, k in enumerate(book.game.types)]
     return _shared(book.game, own)
 

@@ -34,10 +34,10 @@ class ActionStrategy(Strategy):
             kind: its true type.
             stage: counted from 0.
         """
-        mixed: Array = (1.0 - self.size) * gamma[kind] + self.size * self.instead(gamma, kind, stage)
+        mixed: Array = (1.0 - self.size) * gamma[kind] + self.size * self.deviating_probabilities(gamma, kind, stage)
         return mixed
 
-    def instead(self, gamma: Array, kind: int, stage: int) -> Array:
+    def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return the action probabilities to use when deviating."""
         own: Array = gamma[kind]
         return own
@@ -48,7 +48,7 @@ class Pretend(ActionStrategy):
     The last type imitates the first. Size 0 is honest.
     """
 
-    def instead(self, gamma: Array, kind: int, stage: int) -> Array:
+    def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return the equilibrium action probabilities of the type after ``kind``, in cyclic order."""
         other: Array = gamma[(kind + 1) % len(gamma)]
         return other
@@ -59,7 +59,7 @@ class First(ActionStrategy):
     Size 0 is honest.
     """
 
-    def instead(self, gamma: Array, kind: int, stage: int) -> Array:
+    def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return probabilities that always select the first action in the player's list."""
         return _only(gamma, 0)
 
@@ -69,7 +69,7 @@ class Last(ActionStrategy):
     Size 0 is honest.
     """
 
-    def instead(self, gamma: Array, kind: int, stage: int) -> Array:
+    def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return probabilities that always select the last action in the player's list."""
         return _only(gamma, gamma.shape[1] - 1)
 
@@ -79,7 +79,7 @@ class Delay(ActionStrategy):
     Size 0 is honest.
     """
 
-    def instead(self, gamma: Array, kind: int, stage: int) -> Array:
+    def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Choose action 0 in the first stage, and follow the equilibrium strategy in all later stages."""
         own: Array = gamma[kind]
         return own if stage else _only(gamma, 0)

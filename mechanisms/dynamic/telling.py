@@ -52,10 +52,10 @@ def tell(
     while round_ < end:
         record = None
         if me == teller and len(tables) < many:
-            swept = solver.sweep(sweeps)
+            swept = solver.run_to_sweep(sweeps)
             if swept is None:
-                more = solver.book().more
-                tables.append(solver.book().tables[len(tables)])
+                more = solver.solve_policy().more
+                tables.append(solver.solve_policy().tables[len(tables)])
                 fresh = (round_, len(tables) == many, sweeps, more, tables[-1].values, tables[-1].theta)
                 end = round_ + diameter if fresh[1] else end
             else:

@@ -42,7 +42,7 @@ def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
     they are.
     """
     keeps = book.terms.unexpected == KEEP
-    most = book.terms.tolerance * book.terms.scale(book.game)
+    most = book.terms.tolerance * book.terms.reward_scale(book.game)
     where = ", ".join(
         f"{i} ({' '.join(f'{p:.4g}' for p in pi)})" for i, pi in zip(book.game.agents, found.at, strict=True)
     )
@@ -53,7 +53,7 @@ def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
             f"{found.residual:.3g}, at the beliefs {where}; expected at most {most:g}"
         )
     if found.residual > most:
-        binary = book.game.static and {*book.game.types, *book.game.actions} == {2}
+        binary = book.game.has_constant_types and {*book.game.types, *book.game.actions} == {2}
         other = '; mechanism.unexpected = "intuitive2" may have one' if binary and keeps else ""
         return (
             f"no exact solution: at the beliefs {where} the best residual found is {found.residual:.3g}; "

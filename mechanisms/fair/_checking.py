@@ -32,7 +32,7 @@ def checked(evidence: RecordedRun) -> Iterator[Check]:
         # The linear program for the taxes has many solutions. Verify the tax table that most agents report
         # instead of solving the program again.
         table = Counter(tuple(result["table"]) for result in results.values()).most_common(1)[0][0]
-        if fault := solver.fault(
+        if fault := solver.why_table_is_invalid(
             setting_of(fair_rules(game)), beliefs_of(fair_rules(game)), len(game.private), table
         ):
             holder = next(i for i, result in results.items() if tuple(result["table"]) == table)

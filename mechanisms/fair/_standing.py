@@ -21,9 +21,9 @@ class TypesAdapter(StandingAdapter):
 
     private_keys = ("values", "counts", "seed")
 
-    def check_public(self) -> None:
-        self._placeholders = self.build(self.spec)
-        self.check_forecast(self._placeholders)
+    def check_public_settings(self) -> None:
+        self._placeholders = self.build_private_inputs(self.spec)
+        self.run_precheck(self._placeholders)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         types = self.spec.environment.types
@@ -36,10 +36,10 @@ class OwnTypesAdapter(CustomAdapter):
     own public list of possible types.
     """
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         types = self.spec.mechanism.types
         first = {i: (types.get(i) or [0.0])[0] for i in self.network.graph}
-        self._placeholders = self.build(self.vary({"environment.values": first}))
+        self._placeholders = self.build_private_inputs(self.scenario_with_changes({"environment.values": first}))
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         types = self.spec.mechanism.types[member]

@@ -123,15 +123,15 @@ def agreeing(
     if len(routes.agents) < 2:
         raise TooFew("1 left in its component; redistributing taxes needs at least 2 agents")
     setting, beliefs, agents = setting_of(rules), beliefs_of(rules), len(routes.agents)
-    first, size = routes.agents[0], solver.size(len(setting.types), agents)
-    table: tuple[float, ...] | None = solver.solve(setting, beliefs, agents) if part.agent == first else None
+    first, size = routes.agents[0], solver.table_size(len(setting.types), agents)
+    table: tuple[float, ...] | None = solver.solve_tax_table(setting, beliefs, agents) if part.agent == first else None
 
     accepts = optional(reals(size))
 
     for _ in range(routes.diameter):
         heard = yield Say(table, kind="taxes", accepts=accepts)
         table = table or next((theirs for theirs in heard.messages.values() if theirs is not None), None)
-    wrong: str | None = "no taxes" if table is None else solver.fault(setting, beliefs, agents, table)
+    wrong: str | None = "no taxes" if table is None else solver.why_table_is_invalid(setting, beliefs, agents, table)
     if table is None or wrong is not None:
         raise BadTaxes(f"agent {first} solved for {wrong}")
     return table

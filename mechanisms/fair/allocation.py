@@ -54,7 +54,7 @@ class SharingProblem:
         # Under the valuation function `corn`, an agent gains nothing from more than one unit of the good.
         return min(self.capacity, 1.0) if self.form == "corn" else self.capacity
 
-    def at(self, eps: float) -> SharingProblem:
+    def with_fairness(self, eps: float) -> SharingProblem:
         """Return a copy with a different fairness parameter."""
         return replace(self, eps=eps)
 
@@ -62,7 +62,7 @@ class SharingProblem:
         """Return what ``x`` units of the good are worth to an agent of this type."""
         return value(self.form, x, self.types[kind])
 
-    def counted(self, z: float) -> float:
+    def objective_term(self, z: float) -> float:
         """Return what one agent's valuation z contributes to the objective of fair sharing: z - eps z^2,
         where eps is the fairness parameter.
         """
@@ -72,17 +72,17 @@ class SharingProblem:
         """Return the cost of supplying this total amount of the good."""
         return self.cost * total * total if self.form == "grid" else 0.0
 
-    def wanted(self, price: float, kind: int) -> float:
+    def demand_at_price(self, price: float, kind: int) -> float:
         """Return how much electricity an agent of this type demands at a unit price (``grid`` valuation)."""
         return 2.0 * max(self.types[kind] - price, 0.0)
 
-    def welfare(self, counts: tuple[int, ...]) -> float:
+    def optimal_welfare(self, counts: tuple[int, ...]) -> float:
         """Return the optimal welfare, given the number of agents of each type. Welfare is the sum of
         valuations minus the supply cost, and is 0 if there are no agents.
         """
         if not any(counts):
             return 0.0
-        shares = allocate(self.at(0.0), counts)
+        shares = allocate(self.with_fairness(0.0), counts)
         total = math.fsum(n * x for n, x in zip(counts, shares, strict=True))
         return math.fsum(n * self.value(shares[k], k) for k, n in enumerate(counts)) - self.supply_cost(total)
 

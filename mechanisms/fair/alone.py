@@ -111,7 +111,7 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | 
     program = TaxProgram(numbers, size=largest(setting) * (1.0 - 1e-6) if most is None else most)
     program.rows = list(rows(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
-    taxes = program.smallest(largest(setting) if setting.scaled else None)
+    taxes = program.smallest_optimal_taxes(largest(setting) if setting.scaled else None)
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
     for at in range(0, numbers, agents):
         over = math.fsum(taxes[at : at + agents]) / agents

@@ -35,7 +35,7 @@ class Beliefs:
         return len(self.priors[0])
 
     @property
-    def independent(self) -> bool:
+    def are_types_independent(self) -> bool:
         """Whether the agents' types are independent."""
         return all(prior == self.priors[0] for prior in self.priors)
 

@@ -33,30 +33,30 @@ class Choice:
     worth: tuple[tuple[float, float], tuple[float, float]]
 
     @property
-    def least(self) -> float:
+    def min_surcharge(self) -> float:
         """The smallest extra tax for reporting the high type that deters a low-type agent from doing so."""
         return self.worth[HIGH][LOW] - self.worth[LOW][LOW]
 
     @property
-    def most(self) -> float:
+    def max_surcharge(self) -> float:
         """The largest extra tax for reporting the high type that a high-type agent is willing to pay."""
         return self.worth[HIGH][HIGH] - self.worth[LOW][HIGH]
 
     @property
-    def room(self) -> float:
+    def surcharge_range_width(self) -> float:
         """The width of the range of surcharges that keep both types truthful. The surcharge is the extra tax
         for reporting the high type.
 
         The gap (Delta) is negative if there is no such tax.
         """
-        return self.most - self.least
+        return self.max_surcharge - self.min_surcharge
 
     @property
-    def truthful(self) -> bool:
+    def admits_truthful_taxes(self) -> bool:
         """Whether some taxes make truthful reporting optimal for both types, up to rounding error."""
-        return self.room >= -ROUNDING * max(map(abs, (*self.worth[LOW], *self.worth[HIGH])))
+        return self.surcharge_range_width >= -ROUNDING * max(map(abs, (*self.worth[LOW], *self.worth[HIGH])))
 
-    def taxes(self, *, strict: bool = False) -> tuple[float, float]:
+    def highest_truthful_taxes(self, *, strict: bool = False) -> tuple[float, float]:
         """Return the taxes for reporting the low and the high type. They are the highest at which neither
         type gains by misreporting or loses by taking part.
 
@@ -67,11 +67,11 @@ class Choice:
         Raises:
             ValueError: if no truthful taxes exist.
         """
-        if not self.truthful:
+        if not self.admits_truthful_taxes:
             raise ValueError(
-                f"no taxes make truthful reporting optimal: Delta = {self.room:.6g}, expected >= 0"
+                f"no taxes make truthful reporting optimal: Delta = {self.surcharge_range_width:.6g}, expected >= 0"
             )
-        more = 0.5 * (self.least + self.most) if strict else self.most
+        more = 0.5 * (self.min_surcharge + self.max_surcharge) if strict else self.max_surcharge
         low = min(self.worth[LOW][LOW], self.worth[HIGH][HIGH] - more)
         return low, low + more
 
@@ -99,7 +99,7 @@ def witness(setting: SharingProblem, agents: int) -> int | None:
     """Find a case in which no taxes make an agent report truthfully. Return the number of other agents that
     report the high type in that case, or None if there is no such case.
     """
-    return next((k for k in range(agents) if not choice(setting, agents, k).truthful), None)
+    return next((k for k in range(agents) if not choice(setting, agents, k).admits_truthful_taxes), None)
 
 
 @functools.lru_cache(maxsize=256)
@@ -111,20 +111,20 @@ def largest_eps(setting: SharingProblem, agents: int) -> float | None:
     """
     same = _same_for_all(setting, agents)
     end = 0.5 / setting.value(setting.largest_share, HIGH)
-    while witness(setting.at(end), agents) is None:
+    while witness(setting.with_fairness(end), agents) is None:
         if same is not None and end >= same:
             break
         end *= 2.0
     below = 0.0
     for step in range(1, STEPS + 1):
         above = end * step / STEPS
-        if witness(setting.at(above), agents) is not None:
+        if witness(setting.with_fairness(above), agents) is not None:
             break
         below = above
     else:
         return None
     while below < (middle := 0.5 * (below + above)) < above:
-        if witness(setting.at(middle), agents) is None:
+        if witness(setting.with_fairness(middle), agents) is None:
             below = middle
         else:
             above = middle

@@ -59,7 +59,7 @@ class Types(Environment):
         used = sum(result["allocation"][0] for result in fair_results(results).values())
         return {} if rules["valuation"] == "grid" else {"the good": (used, rules["capacity"])}
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the environment's ``capacity`` setting from a dict of capacities by good. Raise ``Invalid``
         unless there is exactly one good.
         """
@@ -98,7 +98,7 @@ class Types(Environment):
         """Return the shares that maximise the sum of valuations minus the supply cost."""
         from vicinal.mechanisms.fair.terms import setting_of
 
-        setting = setting_of(fair_rules(game)).at(0.0)
+        setting = setting_of(fair_rules(game)).with_fairness(0.0)
         shares = allocate(setting, counts_of(game))
         return {i: [shares[own["kind"]]] for i, own in fair_inputs(game).items()}
 
@@ -113,7 +113,7 @@ class Types(Environment):
         supplied = math.fsum(x[0] for x in amounts.values())
         return super().welfare(game, amounts) - setting_of(fair_rules(game)).supply_cost(supplied)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's type, for display."""
         return "[environment.values]  private: the type theta", {"theta": own["theta"]}
 

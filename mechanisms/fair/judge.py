@@ -103,7 +103,7 @@ def _eps_max(game: Game) -> float | None:
     rules = fair_rules(game)
     if rules["mechanism"] != "fair":
         return None
-    return largest_eps(setting_of(rules).at(0.0), len(game.private))
+    return largest_eps(setting_of(rules).with_fairness(0.0), len(game.private))
 
 
 def _compulsory(rules: FairSharingRules) -> str:
@@ -127,7 +127,7 @@ def _hold(game: Game, results: Mapping[str, StoredSharingResult], heard: Sequenc
     setting, counts = setting_of(rules), counts_of(game)
     kinds = {i: fair_inputs(game)[i]["kind"] for i in heard}
     due = terms_of(rules, counts, _table({i: results[i] for i in heard})).shares
-    efficient = allocate(setting.at(0.0), counts)
+    efficient = allocate(setting.with_fairness(0.0), counts)
     got = {i: float(results[i]["allocation"][0]) for i in heard}
     worth = {i: setting.value(x, kinds[i]) for i, x in got.items()}
     at_stake = max(setting.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
@@ -140,7 +140,7 @@ def _hold(game: Game, results: Mapping[str, StoredSharingResult], heard: Sequenc
         "due": {i: [due[kinds[i]]] for i in heard},
         "allocation_error": max(abs(x - due[kinds[i]]) for i, x in got.items()),
         "at_stake": at_stake,
-        "benchmark_welfare": benchmark.welfare(counts),
+        "benchmark_welfare": benchmark.optimal_welfare(counts),
         "gain": relative(max(_gains(game, results, heard)), at_stake),
         "loss": relative(max(0.0, *(float(results[i]["tax"]) - w for i, w in worth.items())), at_stake),
         "excess": missing if setting.form == "grid" else max(0.0, peak - setting.capacity),

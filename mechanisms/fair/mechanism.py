@@ -54,7 +54,7 @@ class FairSharingMechanism(Mechanism):
     checks = later("vicinal.mechanisms.fair.judge:laws")
     verify = later("vicinal.mechanisms.fair._checking:checked")
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Fill in the keys missing from a result saved by version 0.1.
 
         That version measured errors in shares in absolute units, so the scale of these errors is set to 1.
@@ -121,7 +121,7 @@ class Fair(FairSharingMechanism):
             expected = f'two, because mechanism.name = "{self.name}"'
             raise Invalid(Problem("environment.types", f"got {len(types)} types", expected))
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Check that taxes can make truthful reporting dominant at the requested fairness parameter eps, and
         compute the largest eps at which they can.
         """
@@ -167,7 +167,7 @@ class Bayesian(FairSharingMechanism):
             )
             raise Invalid(Problem("mechanism.taxes", got, expected))
 
-    forecast = later("vicinal.mechanisms.fair.precheck:bayesian")
+    precheck_game = later("vicinal.mechanisms.fair.precheck:bayesian")
 
 
 class Clarke(FairSharingMechanism):

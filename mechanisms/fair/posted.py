@@ -35,7 +35,7 @@ def posted_price(setting: SharingProblem, prior: tuple[float, ...], agents: int)
 
 def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int, price: float) -> float:
     """Return the supplier's expected profit E[price X - cost X^2], where X is the total demand."""
-    wanted = [setting.wanted(price, k) for k in range(len(prior))]
+    wanted = [setting.demand_at_price(price, k) for k in range(len(prior))]
     mean = math.fsum(p * x for p, x in zip(prior, wanted, strict=True))
     square = math.fsum(p * x * x for p, x in zip(prior, wanted, strict=True))
     spread = agents * (square - mean * mean)

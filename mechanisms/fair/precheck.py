@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# The maximum number of type combinations for which the prior is tested. The test (`Profiles.identified`)
+# The maximum number of type combinations for which the prior is tested. The test (`Profiles.satisfies_condition_b`)
 # checks condition (B) of Sinha's thesis, which guarantees that budget-balanced taxes exist. It takes
 # quadratic time.
 MOST_PROFILES = 1024
@@ -38,7 +38,7 @@ def dominant(game: Game) -> Precheck:
     case, report the largest eps that works.
     """
     setting, agents = setting_of(fair_rules(game)), len(game.private)
-    limit = largest_eps(setting.at(0.0), agents)
+    limit = largest_eps(setting.with_fairness(0.0), agents)
     high = witness(setting, agents)
     if high is not None:
         return Precheck(
@@ -70,7 +70,7 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
             room = cycles.room(gains(setting, beliefs, agents))
             expected_taxes(rules, counts_of(game))
         else:
-            room = solver.room(setting, beliefs, agents, solver.solve(setting, beliefs, agents))
+            room = solver.smallest_misreport_loss(setting, beliefs, agents, solver.solve_tax_table(setting, beliefs, agents))
             rounding = tables.BALANCED * tables.largest(setting, agents)
             if solver is alone and abs(room) <= rounding:
                 return Precheck(
@@ -94,7 +94,7 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
     if rules["taxes"] == "unique":
         facts["room"] = f"{room:.6g}  (smallest loss from a misreport in the iterated elimination)"
     nudge = rules["nudge"]
-    if (nudge or thorough) and rules["taxes"] == "balanced" and beliefs.independent:
+    if (nudge or thorough) and rules["taxes"] == "balanced" and beliefs.are_types_independent:
         limit = bound(setting_of(rules), beliefs, agents)
         if nudge and not nudge < limit:
             return Precheck(
@@ -116,8 +116,8 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
 
 
 def _identified(setting: SharingProblem, beliefs: Beliefs, agents: int) -> str:
-    if beliefs.independent:
+    if beliefs.are_types_independent:
         return "holds: types are independent"
     if len(setting.types) ** agents > MOST_PROFILES:
         return f"not checked: more than {MOST_PROFILES} profiles of types"
-    return "holds" if profiles(setting, beliefs, agents).identified() else "fails"
+    return "holds" if profiles(setting, beliefs, agents).satisfies_condition_b() else "fails"

@@ -34,7 +34,7 @@ class CommonStateSection(Section):
 
     @field_validator("prior")
     @classmethod
-    def _probabilities(cls, prior: tuple[float, ...]) -> tuple[float, ...]:
+    def _validate_prior(cls, prior: tuple[float, ...]) -> tuple[float, ...]:
         return probabilities(prior)
 
 
@@ -72,18 +72,18 @@ class TypesEnvironment(Section):
 
     @field_validator("types")
     @classmethod
-    def _ascending(cls, types: tuple[float, ...]) -> tuple[float, ...]:
+    def _require_ascending_types(cls, types: tuple[float, ...]) -> tuple[float, ...]:
         if len(types) < 2 or types[0] <= 0.0 or any(b <= a for a, b in itertools.pairwise(types)):
             raise PydanticCustomError("types", "not ascending")
         return types
 
     @field_validator("prior")
     @classmethod
-    def _probabilities(cls, prior: tuple[float, ...] | None) -> tuple[float, ...] | None:
+    def _validate_prior(cls, prior: tuple[float, ...] | None) -> tuple[float, ...] | None:
         return None if prior is None else probabilities(prior)
 
     @model_validator(mode="after")
-    def _belongs(self) -> TypesEnvironment:
+    def _check_key_combinations(self) -> TypesEnvironment:
         for key, of in (("prior", self.prior), ("counts", self.counts)):
             if of is not None and len(of) != len(self.types):
                 raise crossed(key, list(of), f"{len(self.types)} numbers, one for each of environment.types")
@@ -151,7 +151,7 @@ class BayesianMechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _belongs(self) -> BayesianMechanism:
+    def _check_key_combinations(self) -> BayesianMechanism:
         if self.nudge and self.taxes != "balanced":
             raise crossed("nudge", self.nudge, f'no such key, because mechanism.taxes = "{self.taxes}"')
         if self.margin and self.taxes != "least":

@@ -48,7 +48,7 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
     if any(witness(setting, agents) is not None for agents in left):
         # At the randomly chosen fairness parameter eps, no taxes make truthful reporting dominant for some
         # number of agents that can occur in this run. Turn fairness off (eps = 0) instead.
-        setting = setting.at(0.0)
+        setting = setting.with_fairness(0.0)
     own: Rules = {}
     if name == "fair":
         own = {"eps": setting.eps, "taxes": rng.choice(("highest", "strict"))}

@@ -82,7 +82,7 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
                 program.rows.append((row, bounds[k][j]))
     every = sorted({n for n, _ in at})
     program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
-    taxes = program.smallest(largest(setting, agents) if setting.scaled else None)
+    taxes = program.smallest_optimal_taxes(largest(setting, agents) if setting.scaled else None)
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
     for n in every:
         over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents

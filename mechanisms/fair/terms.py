@@ -40,16 +40,16 @@ class SharingRule:
 class TaxTableSolver(Protocol):
     """The functions of a module that computes and verifies a table of taxes."""
 
-    def size(self, types: int, agents: int) -> int:
+    def table_size(self, types: int, agents: int) -> int:
         """Return the number of entries in the table."""
 
-    def solve(self, setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
+    def solve_tax_table(self, setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
         """Return the table that best deters agents from misreporting their types."""
 
-    def room(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
+    def smallest_misreport_loss(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
         """Return the smallest loss from a misreport. It is negative if a misreport is profitable."""
 
-    def fault(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
+    def why_table_is_invalid(self, setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
         """Describe why a table is invalid; return None if it is valid."""
 
 
@@ -79,7 +79,7 @@ def dominant(rules: FairSharingRules, counts: Counts) -> SharingRule:
             f"optimal when {high} others are of the high type"
         )
     taxes = [
-        choice(setting, agents, counts[HIGH] - (k == HIGH)).taxes(strict=strict)[k] if counts[k] else 0.0
+        choice(setting, agents, counts[HIGH] - (k == HIGH)).highest_truthful_taxes(strict=strict)[k] if counts[k] else 0.0
         for k in (LOW, HIGH)
     ]
     return SharingRule(allocate(setting, counts), tuple(taxes))
@@ -88,12 +88,12 @@ def dominant(rules: FairSharingRules, counts: Counts) -> SharingRule:
 def clarke(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return efficient shares with Clarke taxes. An agent's tax includes the cost of its minimum share."""
     setting = setting_of(rules)
-    shares, best = allocate(setting, counts), setting.welfare(counts)
+    shares, best = allocate(setting, counts), setting.optimal_welfare(counts)
     taxes = [0.0] * len(counts)
     for k, n in enumerate(counts):
         if n:
             without = tuple(m - (j == k) for j, m in enumerate(counts))
-            taxes[k] = setting.welfare(without) - (best - setting.value(shares[k], k))
+            taxes[k] = setting.optimal_welfare(without) - (best - setting.value(shares[k], k))
     return SharingRule(shares, tuple(taxes))
 
 
@@ -140,7 +140,7 @@ def expected_taxes(rules: FairSharingRules, counts: Counts, table: Table = ()) -
         # Return placeholders. With `taxes = "unique"`, agents of the same type pay different taxes, so
         # callers look up each agent's tax in the tax table.
         return (0.0,) * len(counts)
-    if not beliefs.independent:
+    if not beliefs.are_types_independent:
         return tables.taxes_of(table, counts)
     if rules["taxes"] == "balanced":
         return expected.balanced(setting, beliefs, counts)
@@ -155,14 +155,14 @@ def solver_of(rules: FairSharingRules) -> TaxTableSolver | None:
         return None
     if rules["taxes"] == "unique":
         return alone
-    return None if beliefs_of(rules).independent else tables
+    return None if beliefs_of(rules).are_types_independent else tables
 
 
 def posted(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return each type's demand and payment at the supplier's price."""
     setting = setting_of(rules)
     price = posted_price(setting, beliefs_of(rules).prior, sum(counts))
-    shares = tuple(setting.wanted(price, k) for k in range(len(setting.types)))
+    shares = tuple(setting.demand_at_price(price, k) for k in range(len(setting.types)))
     return SharingRule(shares, tuple(price * x for x in shares))
 
 

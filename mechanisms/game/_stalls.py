@@ -68,15 +68,15 @@ class AsynchronousStalls:
         self._monitor = ProgressMonitor(enabled=bool(rules.get("detect_stall")))
         self._reason: str | None = None
 
-    def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: object) -> Protocol:
+    def wrap_stopping_rule(self, counters: Factory, bound: float, diameter: int, resume: object) -> Protocol:
         """Wrap the stopping protocol ``counters`` so that the agents also stop if play makes no more
         progress.
         """
         if not bound < 1.0:
-            return self._monitor.watch(counters, diameter, resume)
+            return self._monitor.add_stall_detection(counters, diameter, resume)
         return self._limit(counters(resume), sufficient_rounds(self._rules, bound, diameter))
 
-    def watch_play(self, play: Protocol) -> Protocol:
+    def run_and_record_stall(self, play: Protocol) -> Protocol:
         """Run the protocol ``play``. If it stops making progress, record the reason in its result."""
         say = next(play)
         while True:

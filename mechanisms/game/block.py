@@ -84,11 +84,11 @@ class StopCounters(Interface):
     ``vicinal.node.consensus.counter_arrays``.
     """
 
-    def word(self, k: int) -> Counted:
+    def message_of(self, k: int) -> Counted:
         """Return the stopping rule's message that the group's k-th agent sends in this round."""
         ...
 
-    def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
+    def process_round(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
         """Update the convergence counters for one round, and return whether all agents stop after that
         round.
         """
@@ -140,7 +140,7 @@ def play_together(
         says = MemberMessages(setting.index, partial(_say, setting, crowd, said, counters, measured))
         outside = yield BlockMessages(setting.kind, says, _measure=measured.columns if measured else None)
         heard = {j: say.body for j, say in outside.items()}
-        over = counters.hear(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
+        over = counters.process_round(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
         view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
         round_ += 1
         if over or round_ == setting.max_rounds:
@@ -208,7 +208,7 @@ def _say(
         record = measurements(measured.outcome(k), float(measured.residual[k]))
     else:
         record = {"residual": float(measured.residual[k])}
-    body = (crowd.of(said, k), counters.word(k))
+    body = (crowd.of(said, k), counters.message_of(k))
     return Say(body, kind=setting.kind, accepts=paired(crowd.accepts(k), counter), record=record)
 
 

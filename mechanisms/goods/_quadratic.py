@@ -61,11 +61,11 @@ class QuadraticProblem:
             prices = dict.fromkeys(self.agents, multiplier)
         return Optimum(allocation, prices, self.welfare(allocation), multiplier)
 
-    def evaluate(self, allocation: Mapping[str, Sequence[float] | Vector]) -> list[float]:
+    def utilities_of(self, allocation: Mapping[str, Sequence[float] | Vector]) -> list[float]:
         """Return each agent's utility for its allocation, in the order of ``agents``."""
         x = np.array([allocation[i] for i in self.agents], np.float64)
         return list(map(math.fsum, ((self.theta * x + self.sigma) * x).tolist()))
 
     def welfare(self, allocation: Mapping[str, Vector]) -> float:
         """Return the correctly rounded sum of all agents' utilities."""
-        return math.fsum(self.evaluate(allocation))
+        return math.fsum(self.utilities_of(allocation))

@@ -63,16 +63,16 @@ class Scales:
         return self.price / self.amount
 
     @property
-    def least_price(self) -> Vector:
+    def price_error_floor(self) -> Vector:
         """The denominator of relative price errors when the optimal price is about zero."""
         return np.asarray(np.maximum(self.curvature * self.amount, NEGLIGIBLE * self.price))
 
     @property
-    def least_payment(self) -> float:
+    def tax_error_floor(self) -> float:
         """The denominator of relative tax errors when almost no money changes hands."""
-        return float((self.least_price * self.amount).sum())
+        return float((self.price_error_floor * self.amount).sum())
 
-    def complete(self, rules: GoodsRules) -> GoodsRules:
+    def fill_stopping_scale(self, rules: GoodsRules) -> GoodsRules:
         """Return the public rules with a default for ``stopping.scale``, the quantity to which allocation
         errors are compared. The default is the largest typical share of any good.
 

@@ -42,24 +42,24 @@ class GoodsAdapter(StandingAdapter):
     common_keys = _BOUNDS
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         if pooled and "at_most" in environment.section.model_fields:
             section.setdefault("floor", 0.0)
             if section.setdefault("at_most", True) is False:
                 raise invalid("environment.at_most", "got false", "true with [fallback]: shares are limits")
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         if self.network.pooled:
             self.list_capacities()
             _settings.require_search(self.spec, "fallback", "given")
-        placeholders = self.build(self.spec)
+        placeholders = self.build_private_inputs(self.spec)
         for own in placeholders.values() if self.network.pooled else ():
             if min(own["floor"]) < 0.0:
                 expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
                 raise invalid("environment.floor", f"got {shown(own['floor'])}", expected)
 
-    def describe_terms(self) -> dict[str, object]:
-        return {key: x for key, x in super().describe_terms().items() if key not in ("floors", "ceilings")}
+    def public_settings(self) -> dict[str, object]:
+        return {key: x for key, x in super().public_settings().items() if key not in ("floors", "ceilings")}
 
     def list_capacities(self) -> dict[str, float]:
         section = self.spec.environment
@@ -75,7 +75,7 @@ class GoodsAdapter(StandingAdapter):
         if np.greater(floor, share).any():
             raise invalid(f"fallback.{member}", f"got {shown(share)}", f"at least its floor, {shown(floor)}")
 
-    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+    def list_user_code(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         return {"class": str(values["class"])} if "class" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
@@ -99,10 +99,10 @@ class GoodsAdapter(StandingAdapter):
                     own["sigma"][k] = float(f"{own['sigma'][k]:.12g}")
         return own | bounds
 
-    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         if self.network.pooled:
             return _GoodsBid(self.rules, private, occasion, self.step)
-        return super().create_bid(member, private, occasion)
+        return super().create_mechanism_run(member, private, occasion)
 
     def _read_utility(self, member: str, values: dict[str, Any]) -> PrivateInput:
         family, known = (
@@ -168,7 +168,7 @@ class _GoodsBid(Bid):
         )
         self.fingerprint = take_fingerprint(rules, private, occasion.fallback, step)
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         wanted, response = np.reshape(roll.totals.sums, (2, -1))
         linear, *highest_price = roll.totals.maxima
         scarce = wanted > roll.pool
@@ -186,7 +186,7 @@ class _GoodsBid(Bid):
                 agreed = np.array([max(0.0, float(f"{own:.12g}")) for own in result.price])
             price, converged = np.where(scarce, agreed, 0.0), result.satisfied
         payment = float(price @ (share - self._occasion.fallback)) + 0.0
-        demand, distance = self._measure(share, price)
+        demand, distance = self._demand_and_distance_bound(share, price)
         return Proposal(
             steps=count_steps(share, self._step, roll.members),
             price=tuple(price.tolist()),
@@ -198,7 +198,7 @@ class _GoodsBid(Bid):
             result={"allocation": share.tolist()},
         )
 
-    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
         demand, distance = np.reshape(totals.sums[1:], (2, -1))
         highest, negated = np.reshape(totals.maxima[1:], (2, -1))
         disagreement = 2 * (highest + negated) * roll.totals.sums[len(demand) :]
@@ -225,7 +225,7 @@ class _GoodsBid(Bid):
         least, negated = np.reshape(found.maxima, (2, -1))
         return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)
 
-    def _measure(self, share: Array, price: Array) -> tuple[Array, Array]:
+    def _demand_and_distance_bound(self, share: Array, price: Array) -> tuple[Array, Array]:
         """Return the member's demand at ``price``, and an upper bound on the distance between that demand
         and ``share``. If several demands are optimal, choose the one nearest to ``share``.
         """

@@ -61,13 +61,13 @@ class PrivateGoodsEnvironment(Environment):
         _settings.check_problem(spec, own)
         return own
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
         """Return the ``[environment]`` settings for a problem with the given capacities. If the user named
         the goods, the settings include those names.
         """
         names = [str(name) for name in capacities]
         named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
-        return {**super().shared(capacities, agents), **({"names": names} if named else {})}
+        return {**super().shared_capacity_settings(capacities, agents), **({"names": names} if named else {})}
 
     def name_outcome_entries(self, spec: Scenario) -> dict[str, list[str]]:
         names = getattr(spec.environment, "names", None)
@@ -98,7 +98,7 @@ class PrivateGoodsEnvironment(Environment):
 
         return build(own).value(np.asarray(amounts, float))
 
-    def worth(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
         """Return each agent's utility for its allocation."""
         from vicinal.mechanisms.goods._quadratic import QuadraticProblem
 
@@ -111,10 +111,10 @@ class PrivateGoodsEnvironment(Environment):
         if usual and (
             problem := QuadraticProblem.build(goods_rules(game.rules), {i: game.private[i] for i in amounts})
         ):
-            return dict(zip(amounts, problem.evaluate(amounts), strict=True))
-        return super().worth(game, amounts)
+            return dict(zip(amounts, problem.utilities_of(amounts), strict=True))
+        return super().utilities_of_allocation(game, amounts)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return the utility's formula and parameters for display."""
         given = {key: value for key, value in own.items() if key != "family"}
         return _PRIVATE[own["family"]].format(own.get("class")), own.get("parameters", given)

@@ -57,14 +57,14 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         set_up=partial(prepare, part, utility),
         # Pass diameter + 1 to the stopping rule. The accuracy proof in ``free_play`` requires the extra
         # round.
-        rule=lambda table, state: stalls.watch_rule(
+        rule=lambda table, state: stalls.wrap_stopping_rule(
             partial(counters, table.routes.diameter + 1),
             table.certificate.bound,
             table.routes.diameter,
             state,
         ),
         fold=throughout,
-        work=lambda table, state: stalls.watch_play(
+        work=lambda table, state: stalls.run_and_record_stall(
             free_play(game_of(part, utility, table), len(part.in_neighbours), limit, state)
         ),
         result=lambda table, played, stopped, ticks: table.result(played, stopped),

@@ -88,7 +88,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "price_error": max(h.price_error for h in held),
         "tax_sum": total,
         "tax_scale": size,
-        "imbalance": relative(total, size, paid, *(h.scales.least_payment for h in held)),
+        "imbalance": relative(total, size, paid, *(h.scales.tax_error_floor for h in held)),
         "welfare": math.fsum(h.welfare for h in held),
         "optimal_welfare": math.fsum(h.optimal_welfare for h in held),
         "parameters": dict(firsts[0]["parameters"]),
@@ -278,18 +278,18 @@ def _hold(
     price_off = _distance({i: results[i]["price"] for i in part.reported}, optimum.prices)
     optimal_welfare, violation = optimum.welfare, 0.0
     if isinstance(environment, SearchedGoods) and not part.unheard:
-        violation = environment.violation(results)
+        violation = environment.optimality_violation(results)
     if part.unheard:  # compare welfare only over the agents that reported a result
         environment = environment_of(rules, {i: game.private[i] for i in part.reported})
         optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.reported})
     scales = foresee(rules, own.values())
-    reference, tolerance = _accuracy(scales.complete(rules), part.size, largest)
+    reference, tolerance = _accuracy(scales.fill_stopping_scale(rules), part.size, largest)
     return _GoodsComparison(
         allocation={i: optimum.allocation[i].tolist() for i in part.reported},
         prices={i: optimum.prices[i].tolist() for i in part.reported},
         multiplier=optimum.multiplier.tolist(),
         allocation_error=relative(off, reference),
-        price_error=relative(price_off, highest, float(scales.least_price.max())),
+        price_error=relative(price_off, highest, float(scales.price_error_floor.max())),
         welfare=environment.welfare(allocation),
         optimal_welfare=optimal_welfare,
         tolerance=tolerance,

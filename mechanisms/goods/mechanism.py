@@ -180,7 +180,7 @@ class PrivateGoodsMechanism(GoodsMechanism):
             **(explicit if mechanism.parameters == "explicit" else {}),
         }
 
-    forecast = later("vicinal.mechanisms.goods.precheck:forecast")
+    precheck_game = later("vicinal.mechanisms.goods.precheck:forecast")
     _prepare = later("vicinal.mechanisms.goods.agent:prepare")
     _rebuild = later("vicinal.mechanisms.goods.checking.contracts_again:_tables")
 

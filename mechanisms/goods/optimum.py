@@ -76,10 +76,10 @@ class GoodsProblem(abc.ABC):
             UtilityError: naming the agent whose utility has no finite value there.
         """
         return math.fsum(
-            float(value[0]) for value in self._all(lambda i, u: np.array([u.value(allocation[i])]))
+            float(value[0]) for value in self._evaluate_each_agent(lambda i, u: np.array([u.value(allocation[i])]))
         )
 
-    def _all(self, ask: Ask) -> list[Vector]:
+    def _evaluate_each_agent(self, ask: Ask) -> list[Vector]:
         """Call ``ask`` for each agent in order of ids, adding the agent's id to any UtilityError."""
         answers = []
         for agent, utility in self.utilities.items():
@@ -89,7 +89,7 @@ class GoodsProblem(abc.ABC):
                 raise UtilityError(f"agent {agent}: {error}") from error
         return answers
 
-    def _solve(
+    def _solve_for_total(
         self, total: Callable[[Vector], Vector], wanted: Vector, slopes: tuple[Vector, Vector], start: Vector
     ) -> Vector:
         """Find the point at which the function ``total`` equals ``wanted``.
@@ -138,18 +138,18 @@ class PrivateGoodsProblem(GoodsProblem):
             UtilityError: naming the agent, if a utility violates its interface.
         """
         held = any(isinstance(utility, BoundedUtility) for utility in self.utilities.values())
-        multiplier = self._cleared() if held else self._multiplier()
-        shares = self._all(lambda agent, utility: utility.demand(multiplier))
+        multiplier = self._bisect_clearing_prices() if held else self._multiplier()
+        shares = self._evaluate_each_agent(lambda agent, utility: utility.demand(multiplier))
         allocation = dict(zip(self.utilities, shares, strict=True))
         return Optimum(
             allocation, dict.fromkeys(self.utilities, multiplier), self.welfare(allocation), multiplier
         )
 
-    def _cleared(self) -> Vector:
+    def _bisect_clearing_prices(self) -> Vector:
         """Find by bisection, for each good, the price at which the bounded demands add up to the capacity."""
 
         def wanted(price: Vector) -> Vector:
-            return _exact_sum(self._all(lambda agent, utility: utility.demand(price)))
+            return _exact_sum(self._evaluate_each_agent(lambda agent, utility: utility.demand(price)))
 
         low = high = np.zeros(self.goods)
         step = 1.0
@@ -182,11 +182,11 @@ class PrivateGoodsProblem(GoodsProblem):
             return _linear(_exact_sum(inverses), _exact_sum(intercepts) - self.capacities)
         fair = self.capacities / len(self.utilities)
         bounds = [u.curvature for u in self.utilities.values()]
-        return self._solve(
-            lambda price: _exact_sum(self._all(lambda agent, utility: utility.demand(price))),
+        return self._solve_for_total(
+            lambda price: _exact_sum(self._evaluate_each_agent(lambda agent, utility: utility.demand(price))),
             self.capacities,
             (_exact_sum([1.0 / high for _, high in bounds]), _exact_sum([1.0 / low for low, _ in bounds])),
-            start=_exact_sum(self._all(lambda agent, utility: utility.gradient(fair))) / len(self.utilities),
+            start=_exact_sum(self._evaluate_each_agent(lambda agent, utility: utility.gradient(fair))) / len(self.utilities),
         )
 
 
@@ -214,7 +214,7 @@ class PublicGoodsProblem(GoodsProblem):
         """
         x = self._features()
         allocation = dict.fromkeys(self.utilities, x)
-        worth = self._all(lambda agent, utility: utility.gradient(x))
+        worth = self._evaluate_each_agent(lambda agent, utility: utility.gradient(x))
         return Optimum(
             allocation,
             dict(zip(self.utilities, worth, strict=True)),
@@ -230,8 +230,8 @@ class PublicGoodsProblem(GoodsProblem):
             total = _exact_sum([h for h, _ in forms])
             return _linear(total, _exact_sum([sigma for _, sigma in forms]))
         bounds = [u.curvature for u in self.utilities.values()]
-        return self._solve(
-            lambda x: _exact_sum(self._all(lambda agent, utility: utility.gradient(x))),
+        return self._solve_for_total(
+            lambda x: _exact_sum(self._evaluate_each_agent(lambda agent, utility: utility.gradient(x))),
             np.zeros(self.goods),
             (_exact_sum([low for low, _ in bounds]), _exact_sum([high for _, high in bounds])),
             start=np.zeros(self.goods),

@@ -90,7 +90,7 @@ class GoodsMechanismSection(Section):
     )
 
     @model_validator(mode="after")
-    def _explicit(self) -> GoodsMechanismSection:
+    def _check_explicit_parameters(self) -> GoodsMechanismSection:
         for key in ("xi", "delta"):
             value = getattr(self, key)
             if self.parameters == "explicit" and value is None:

@@ -66,7 +66,7 @@ class Maxmin(Mechanism):
         coefficients.
         """
         check_stopping(spec)
-        if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
+        if spec.mechanism.truth == "nash" and (tables := spec.environment.amounts_per_job()):
             expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
             raise Invalid(Problem("mechanism.truth", 'got "nash"', expected))
         if spec.mechanism.truth == "nash" and not spec.environment.informed:
@@ -77,7 +77,7 @@ class Maxmin(Mechanism):
         """Return the settings that all agents know. They select dominant resource fairness if any agent
         specifies how much of each link it needs.
         """
-        return super().rules(spec) | ({"coefficients": True} if spec.environment._coefficients() else {})
+        return super().rules(spec) | ({"coefficients": True} if spec.environment.amounts_per_job() else {})
 
     judge = later("vicinal.mechanisms.maxmin.judge:judge")
     checks = later("vicinal.mechanisms.maxmin.judge:laws")
@@ -89,7 +89,7 @@ class Maxmin(Mechanism):
         yield compare_fields(evidence.results, recompute(evidence))
         yield from self.plugin_hooks.checks(evidence.judged())
 
-    def silent(self, rules: Mapping[str, Any]) -> bool:
+    def may_skip_measurements(self, rules: Mapping[str, Any]) -> bool:
         """Return True, which declares that a run may record no measurements. The maxmin protocol does not
         iterate, so it has none to record.
         """

@@ -31,17 +31,17 @@ class LinksAdapter(StandingAdapter):
     # about half of the digits of a double.
     resolution = 1e-7
 
-    def check_public(self) -> None:
-        self._public = self.build(self.spec)
+    def check_public_settings(self) -> None:
+        self._public = self.build_private_inputs(self.spec)
         if self.network.pooled and not self.rules.get("corners"):
             expected = "defaults = 2 and price-taking agents, because a partition can leave a link one user"
             raise invalid("fallback", "given", expected)
 
-    def describe_terms(self) -> dict[str, Any]:
+    def public_settings(self) -> dict[str, Any]:
         # If members have fallback shares (default allocations), they announce their routes every time the
         # mechanism runs. They then need to agree beforehand only on the link capacities, which do not change
         # when a new member joins.
-        return {"links": self.list_capacities()} if self.network.pooled else super().describe_terms()
+        return {"links": self.list_capacities()} if self.network.pooled else super().public_settings()
 
     def list_capacities(self) -> dict[str, float]:
         if self.spec.mechanism.name != "unicast":
@@ -53,7 +53,7 @@ class LinksAdapter(StandingAdapter):
         return list(self._public[member]["links"])
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        section = self.vary({"environment.valuations.agents": {member: dict(values)}}).environment
+        section = self.scenario_with_changes({"environment.valuations.agents": {member: dict(values)}}).environment
         own = {**self._public[member], "valuation": draw_valuations(section, [member], 0)[member]}
         try:
             contract_of(member, cast("NetworkRules", self.rules), cast("NetworkInput", own))
@@ -62,9 +62,9 @@ class LinksAdapter(StandingAdapter):
             raise invalid("input", got, expected or "another utility") from None
         return own
 
-    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         if not self.network.pooled:
-            return super().create_bid(member, private, occasion)
+            return super().create_mechanism_run(member, private, occasion)
         links = private["links"]
         route = tuple(links[j]["coefficients"][member] if j in links else 0.0 for j in self.list_capacities())
         return LinksBid(self, private["valuation"], route, occasion)

@@ -56,7 +56,7 @@ class LinksBid(Bid):
         self._route = np.array(route)
         self.fingerprint = take_fingerprint(adapter.rules, utility, route, occasion.fallback, adapter.step)
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         pool, used = np.array(roll.pool), self._route > 0.0
         # A member gets no rate if its utility is 0, or if it needs a link on which the participants' pooled
         # capacity is 0. Such a member takes part only to forward messages.
@@ -84,7 +84,7 @@ class LinksBid(Bid):
             result={"allocation": rate},
         )
 
-    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
         allowed = roll.members * self._adapter.step
         return judge_accuracy(max(totals.sums[1:]), totals.sums[0], allowed, converged=not totals.maxima[0])
 
@@ -109,7 +109,7 @@ class LinksBid(Bid):
         private = building.told(network, adapter.spec.environment, adapter.spec.mechanism, utilities)[me]
         stopping = adapter.rules["stopping"]
         if stopping["scale"] is None:
-            # Tighten the tolerance so that the result passes the accuracy check in ``judge``. On every link,
+            # Tighten the tolerance so that the result passes the accuracy check in ``verify_outcome``. On every link,
             # the error must be a small fraction of ``step``, the unit to which shares are rounded.
             largest = max(map(max, routes.values()))
             tolerance = min(stopping["tolerance"], 0.1 * adapter.step / float(pool.max()))

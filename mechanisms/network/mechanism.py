@@ -55,7 +55,7 @@ class Unicast(Mechanism):
     check = staticmethod(scenario.check)
     rules = staticmethod(scenario.rules)
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Check before the run that no agent gains by deviating from the optimum or loses by taking part."""
         from vicinal.mechanisms.network.judging.equilibrium import found
 
@@ -88,7 +88,7 @@ class Unicast(Mechanism):
 
     verify = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Add the field ``play_rounds``, the rounds spent on price iteration, to a result from an older
         version.
         """
@@ -96,7 +96,7 @@ class Unicast(Mechanism):
 
         return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}
 
-    def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
+    def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the run's record, cut off after the iteration that produced the final allocation."""
         from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 

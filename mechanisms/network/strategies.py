@@ -96,13 +96,13 @@ class DeviatingTaker(Taker):
             bent[name] = (asked, *self._repeated(entry[1:last], seen), *entry[last:])
         return bent
 
-    def settle(self, quotes: Quotes) -> Quotes:
+    def settlement_quotes(self, quotes: Quotes) -> Quotes:
         """Return the cheating agent's messages for the final tax calculation.
 
         If an honest agent would put new prices into them, the strategy is applied to those prices. Otherwise
         ``quotes`` is returned unchanged.
         """
-        honest = self.inner.settle(quotes)
+        honest = self.inner.settlement_quotes(quotes)
         if honest == quotes:
             return quotes
         seen = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
@@ -117,40 +117,40 @@ class DeviatingTaker(Taker):
         said = checked(self.strategy.repeat(owed.copy(), seen), owed, "repeat")
         return list(np.maximum(said, 0.0).tolist())
 
-    def follow(self, dynamics: Dynamics) -> None:
+    def switch_rule(self, dynamics: Dynamics) -> None:
         """Switch to another price rule together with the honest agents."""
-        super().follow(dynamics)
-        self.inner.follow(dynamics)
+        super().switch_rule(dynamics)
+        self.inner.switch_rule(dynamics)
 
-    def read(self, tables: Tables) -> Any:
+    def preprocess_tables(self, tables: Tables) -> Any:
         """Preprocess the demands and prices received for each link, as an honest agent does."""
-        return self.inner.read(tables)
+        return self.inner.preprocess_tables(tables)
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
+    def newton_summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the data about each link that an honest agent would flood for a Newton price update."""
-        return self.inner.summaries(tables)
+        return self.inner.newton_summaries(tables)
 
-    def accepts(self, name: str, packed: object) -> bool:
+    def accepts_summary(self, name: str, packed: object) -> bool:
         """Validate received link data for a Newton price update, as an honest agent does."""
-        return self.inner.accepts(name, packed)
+        return self.inner.accepts_summary(name, packed)
 
-    def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
+    def process_summaries(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Process the link data for a Newton price update, as an honest agent does."""
-        self.inner.learn(summaries)
+        self.inner.process_summaries(summaries)
 
     def update(self, tables: Any) -> float:
         """Update prices honestly, so that all users of a link keep identical copies of its price."""
         return self.inner.update(tables)
 
-    def idle_value(self, tables: Any, factor: float) -> float:
+    def unused_capacity_value(self, tables: Any, factor: float) -> float:
         """Return the value of unused capacity as an honest agent does."""
-        return self.inner.idle_value(tables, factor)
+        return self.inner.unused_capacity_value(tables, factor)
 
-    def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
+    def gap_contribution(self, tables: Any, least: float) -> tuple[GapContribution, float]:
         """Return the agent's contribution to the duality gap. It is computed from the misreported utility, so
         it proves nothing about the true one.
         """
-        return self.inner.claim(tables, least)
+        return self.inner.gap_contribution(tables, least)
 
     def state(self) -> tuple[object, ...]:
         """Return the round counter and the state of the wrapped honest agent, for a snapshot."""

@@ -37,7 +37,7 @@ def checked(evidence: RecordedRun) -> Iterator[Check]:
 
 
 def _market_fields(game: Game, results: Mapping[str, RecordedMarketResult]) -> Iterator[ExpectedField]:
-    players, unit, source = Players.of(game), smallest_capacity(game), "its bid and total"
+    players, unit, source = Players.from_game(game), smallest_capacity(game), "its bid and total"
     for i, result in results.items():
         bid, total = float(result["bid"]), float(result["total"])
         price = players.market.price(max(total, 0.0))

@@ -46,7 +46,7 @@ class Clearing:
         self.search: FalsePosition | PriceSearch | None = None
         self._progress = ProgressMonitor(len(players), _PATIENCE) if rules.get("safeguarded") else None
         if rules["dynamics"] == "posting" and opening.price > 0.0:
-            accuracy = 0.5 * opening.accuracy(tolerance)
+            accuracy = 0.5 * opening.amount_tolerance(tolerance)
             self.search = (
                 PriceSearch(opening.price, accuracy, noise * self.market.supply, _FINER * tolerance)
                 if rules.get("safeguarded")
@@ -62,13 +62,13 @@ class Clearing:
         self._rounds += 1
         if search is None:
             self.converged = True
-            if self._progress is not None and self._progress.stalled(abs(total - before.total)):
+            if self._progress is not None and self._progress.detect_stall(abs(total - before.total)):
                 why = f"best bids made no progress in {self._progress.patience} rounds"
                 answer = answer._replace(stalled=f'{why}; use mechanism.dynamics = "posting"')
         else:
             # Derive excess demand by comparing the sum of bids with the sum that would clear the market at
             # the posted price.
-            search.hear(self.market.supply * (total / self.market.total(before.price) - 1.0))
+            search.update_price(self.market.supply * (total / self.market.total_bid_at(before.price) - 1.0))
             answer, self.converged = answer._replace(price=search.price), search.step <= self._tolerance
             if isinstance(search, PriceSearch):
                 answer = answer._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)

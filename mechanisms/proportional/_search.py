@@ -51,7 +51,7 @@ class PriceSearch:
         self.price, self.lower, self.weight, self.step = self._fast.price, 0.0, 0.0, math.inf
         self.converged, self.stalled = False, ""
 
-    def hear(self, excess: float) -> None:
+    def update_price(self, excess: float) -> None:
         """Choose the next price to post, given the excess demand at the current price."""
         acceptable = abs(excess) <= self._accuracy
         if abs(excess) <= self._noise or (acceptable and (self.converged or self.weight)):
@@ -65,7 +65,7 @@ class PriceSearch:
             return
         self._ends[excess > 0.0] = (self.price, excess)
         if len(self._ends) < 2 or self._steps < _FAST_STEPS:
-            self._fast.hear(excess)
+            self._fast.update_price(excess)
             following = self._fast.price
         else:
             (low, wanted), (high, offered) = self._ends[True], self._ends[False]
@@ -90,7 +90,7 @@ class ProgressMonitor:
         self._window, self.patience = window, window * patience
         self._best, self._peak, self._round, self._improved = math.inf, 0.0, 0, 0
 
-    def stalled(self, measure: float) -> bool:
+    def detect_stall(self, measure: float) -> bool:
         """Record ``measure``, this round's error, and return whether the error has stopped decreasing."""
         self._round, self._peak = self._round + 1, max(self._peak, measure)
         if self._round % self._window == 0:

@@ -41,28 +41,28 @@ class MarketAdapter(StandingAdapter):
     private_keys = ("valuations", "costs", "consumers", "suppliers")
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         for member, player in _list_players(section).items():
             for key in sorted(player.keys() & PlayerSection.model_fields.keys()):
                 raise invalid(key_path(("environment", "players", member, key)), "given", PRIVATE)
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         if self.rules.get("guarantee") and (self.rules["answers"], self.rules["power"]) != ("strategic", 1.0):
             raise invalid("mechanism.guarantee", "got true", "strategic answers and power = 1 with it")
 
-    def list_classes(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
+    def list_user_code(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         forms = {key: str(values[key].get("form")) for key in _CURVES if isinstance(values.get(key), dict)}
         return {f"{key}.form": form for key, form in forms.items() if ":" in form}
 
-    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+    def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
         changes_side = any(key in update and key not in base for key in _CURVES)
-        return super().merge({} if changes_side else base, update)
+        return super().merge_input_update({} if changes_side else base, update)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         if member == self.spec.environment.resource:
             check_keys(values, ())
             return {"role": RESOURCE}
-        own = _given(self.vary({"environment.players": {member: dict(values)}}).environment, [member])[member]
+        own = _given(self.scenario_with_changes({"environment.players": {member: dict(values)}}).environment, [member])[member]
         check_defaults({member: own}, self.spec.defaults)
         # The total supply is not yet known, so validate the valuation only for amounts from 0 to 1.
         # ``_MarketBid.play`` validates it again once the participants have been counted.
@@ -72,7 +72,7 @@ class MarketAdapter(StandingAdapter):
             raise invalid("cost", why, "a convex slope that starts at 0, because mechanism.guarantee = true")
         return dict(own)
 
-    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         bid = _MarketBid(self.mechanism, self.rules, private, occasion)
         capacity = private.get("capacity", 1.0)
         if private["role"] == SUPPLIER:
@@ -88,19 +88,19 @@ class NetworkMarketAdapter(MarketAdapter):
     """
 
     @classmethod
-    def complete(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
-        super().complete(section, environment, pooled=pooled)
+    def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
+        super().fill_required_keys(section, environment, pooled=pooled)
         for player in _list_players(section).values():
             player["cost" if "edge" in player else "valuation"] = {"form": "linear", "slope": 1.0}
 
-    def check_public(self) -> None:
-        self.build(self.spec)
+    def check_public_settings(self) -> None:
+        self.build_private_inputs(self.spec)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         public = self.network.written["players"].get(member)
         check_keys(values, (), () if public is None else PlayerSection.model_fields)
         changes = {} if public is None else {f"environment.players.{member}": {**public, **values}}
-        return self.build(self.vary(changes))[member]
+        return self.build_private_inputs(self.scenario_with_changes(changes))[member]
 
 
 class _MarketBid(RepeatedBid):
@@ -108,7 +108,7 @@ class _MarketBid(RepeatedBid):
     on several players' inputs, such as whether there are enough suppliers.
     """
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
         needed = fewest_suppliers(cast("MarketRules", {"answers": None, **self.rules}))
         if not consumers or suppliers < needed:
@@ -124,7 +124,7 @@ class _MarketBid(RepeatedBid):
                 checked_curve(config.agent, cast("MarketInput", self.private), supply, "valuation")
             except Invalid as error:
                 raise AgentError(str(error)) from None
-        return (yield from super().play(config, roll))
+        return (yield from super().run_protocol(config, roll))
 
 
 def _list_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:

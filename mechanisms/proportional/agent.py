@@ -111,12 +111,12 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         else:
             price, amount = side.market.price(answer.total), side.amount(bid, answer.total)
             residual = bidder.residual(bid, answer.total, posted)
-            quiet = residual <= answer.accuracy(tolerance)
+            quiet = residual <= answer.amount_tolerance(tolerance)
             tax = side.tax(amount, price)
             measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
         if heard.decision is not None or rounds == limit or answer.stalled:
             break
-        following = bidder.next(bid, answer, first=not rounds, converged=quiet)
+        following = bidder.next_bid(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
         if heard.decision is not None:
             break  # the run ends before this bid is answered, so the previous bid is the final one
@@ -129,7 +129,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         bid=bid,
         total=answer.total,
         regret=regret(side, bid, answer.total - bid),
-        agents=answer.players + 1,
+        agents=answer.player_count + 1,
         diameter=DIAMETER,
         play_rounds=rounds,
         satisfied=quiet and not answer.stalled,
@@ -148,7 +148,7 @@ def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
     market, rounds, quiet, measured = clearing.market, 0, False, None
     while True:
         answer = clearing.answer
-        heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=quiet, record=measured)
+        heard = yield Say(answer.to_message(), kind="answers", accepts=is_silence, report=quiet, record=measured)
         if not rounds:
             check(answer, fewest_suppliers(rules))
         if heard.decision is not None or rounds == limit or answer.stalled:

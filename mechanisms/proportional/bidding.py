@@ -51,7 +51,7 @@ class Answer(NamedTuple):
     weight: float = 0.0
     stalled: str = ""
 
-    def message(self) -> tuple[object, ...]:
+    def to_message(self) -> tuple[object, ...]:
         """Return this reply as a message body. The optional fields are omitted if all have their defaults."""
         return self[:5] if self == Answer(*self[:5]) else tuple(self)
 
@@ -59,22 +59,22 @@ class Answer(NamedTuple):
         """Return the public description of the market."""
         return Market(self.suppliers, power, self.capacity)
 
-    def accuracy(self, tolerance: float) -> float:
+    def amount_tolerance(self, tolerance: float) -> float:
         """Return the convergence tolerance: the largest allowed gap between what a player trades and what it
         wants to trade.
 
         See docs/two-sided-markets.md.
         """
-        finest = ROUNDING * self.players * self.market().supply
-        return max(tolerance * self.smallest / (self.players + 1), finest)
+        finest = ROUNDING * self.player_count * self.market().supply
+        return max(tolerance * self.smallest / (self.player_count + 1), finest)
 
     @property
-    def players(self) -> int:
+    def player_count(self) -> int:
         """The number of consumers and suppliers together."""
         return self.consumers + self.suppliers
 
     @property
-    def trades(self) -> bool:
+    def can_trade(self) -> bool:
         """Whether trade is possible, which takes at least one consumer and two suppliers. A single supplier
         would raise its bid without limit.
         """
@@ -86,17 +86,17 @@ class Conduct(Protocol):
     implement it truthfully.
     """
 
-    def answer(self, price: float) -> float:
+    def strategic_amount(self, price: float) -> float:
         """Return how much the player wants to trade at a price, allowing for its own influence on
         that price.
         """
         ...
 
-    def taking(self, price: float) -> float:
+    def price_taking_amount(self, price: float) -> float:
         """Return how much the player wants to trade at a price that it takes as given."""
         ...
 
-    def best(self, others: float) -> float | None:
+    def best_bid(self, others: float) -> float | None:
         """Return the best response to the sum of the other players' bids."""
         ...
 
@@ -140,18 +140,18 @@ class MarketBidder:
     taking: bool
     safeguarded: bool = False
 
-    def wanted(self, price: float) -> float:
+    def desired_amount(self, price: float) -> float:
         """Return the amount that the player wants at this price."""
-        return self.conduct.taking(price) if self.taking else self.conduct.answer(price)
+        return self.conduct.price_taking_amount(price) if self.taking else self.conduct.strategic_amount(price)
 
-    def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
+    def next_bid(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
         """Return the player's bid in response to the posted price. If that price clears the market, the bid
         buys or sells exactly the amount that the player wants.
         """
-        amount = self.wanted(answer.price)
+        amount = self.desired_amount(answer.price)
         if answer.weight:
-            amount += answer.weight * (self.wanted(answer.lower) - amount)
-        return max(0.0, self.side.bid(amount, self.side.market.total(answer.price)))
+            amount += answer.weight * (self.desired_amount(answer.lower) - amount)
+        return max(0.0, self.side.bid(amount, self.side.market.total_bid_at(answer.price)))
 
     def residual(self, bid: float, total: float, posted: float) -> float:
         """Return the absolute difference between how much the player trades with ``bid`` and how much it
@@ -159,54 +159,54 @@ class MarketBidder:
         """
         side = self.side
         if self.safeguarded and not isinstance(self, SequentialBidder):
-            wanted = side.amount(bid, side.market.total(posted))
+            wanted = side.amount(bid, side.market.total_bid_at(posted))
         else:
-            wanted = self.wanted(side.market.price(total))
+            wanted = self.desired_amount(side.market.price(total))
         return abs(wanted - side.amount(bid, total))
 
 
 class SequentialBidder(MarketBidder):
     """A bidder that plays a best response whenever it is its turn."""
 
-    def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
+    def next_bid(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
         """Return this player's next bid. First-round bids are chosen so that half of the supply is traded.
 
         A converged player keeps its bid, so the market does not move between convergence and the stop.
         """
         side = self.side
         if first:
-            half = 0.5 * side.market.total(START * answer.price)
+            half = 0.5 * side.market.total_bid_at(START * answer.price)
             return (
                 half / answer.consumers
                 if isinstance(side, Consumer)
                 else half * side.capacity / side.market.supply
             )
-        return bid if converged and self.safeguarded else self.move(bid, answer)
+        return bid if converged and self.safeguarded else self.updated_bid(bid, answer)
 
-    def move(self, bid: float, answer: Answer) -> float:
+    def updated_bid(self, bid: float, answer: Answer) -> float:
         """Return the best-response bid if it is this player's turn, and otherwise the unchanged bid."""
-        return self.best(bid, answer) if answer.turn == self.me else bid
+        return self.best_response_bid(bid, answer) if answer.turn == self.me else bid
 
-    def best(self, bid: float, answer: Answer) -> float:
+    def best_response_bid(self, bid: float, answer: Answer) -> float:
         """Return the best response to the other players' bids.
 
         None exists if no other player bids. The player then halves its bid, or returns to its opening bid if
         its bid is 0. Under the rules of version 0.1 it keeps its bid instead.
         """
-        best = self.conduct.best(max(0.0, answer.total - bid))
+        best = self.conduct.best_bid(max(0.0, answer.total - bid))
         if best is not None:
             return best
-        return (0.5 * bid or self.next(bid, answer, first=True)) if self.safeguarded else bid
+        return (0.5 * bid or self.next_bid(bid, answer, first=True)) if self.safeguarded else bid
 
 
 class DampedBidder(SequentialBidder):
     """A bidder that moves 2/N of the way to its best response in every round, for N players."""
 
-    def move(self, bid: float, answer: Answer) -> float:
+    def updated_bid(self, bid: float, answer: Answer) -> float:
         """Return a bid partway to the best response. Bids would oscillate if all players moved all
         the way.
         """
-        return bid + 2.0 / answer.players * (self.best(bid, answer) - bid)
+        return bid + 2.0 / answer.player_count * (self.best_response_bid(bid, answer) - bid)
 
 
 DYNAMICS: Mapping[str, type[MarketBidder]] = {

@@ -32,7 +32,7 @@ class MarketDeviations(DeviationModel):
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Return each player's payoff as a function of its strategy, if the others keep their final bids."""
-        market = Players.of(game).market
+        market = Players.from_game(game).market
 
         def held(agent: str) -> Payoff:
             own, result = market_inputs(game)[agent], market_results(results)[agent]
@@ -43,7 +43,7 @@ class MarketDeviations(DeviationModel):
             def payoff_of(strategy: Strategy, round_: int) -> float:
                 bent = DeviatingConduct(side, strategy, agent)
                 bent.round = round_ - 1
-                bid = bent.best(others)
+                bid = bent.best_bid(others)
                 return payoff(side, float(result["bid"]) if bid is None else bid, others)
 
             return payoff_of

@@ -127,7 +127,7 @@ class TwoSidedMarket(Environment):
         """Return how much each player buys or supplies at the welfare optimum."""
         from vicinal.mechanisms.proportional.equilibrium import Players
 
-        return {i: [x] for i, x in Players.of(game).optimum().amounts.items()}
+        return {i: [x] for i, x in Players.from_game(game).optimum().amounts.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return a consumer's valuation of the amount, or minus a supplier's cost of it. Return 0 for the
@@ -140,7 +140,7 @@ class TwoSidedMarket(Environment):
             return build(own["valuation"]).value(amount)
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Describe an agent for display. Return a heading, and the agent's role with its valuation or cost
         function.
         """

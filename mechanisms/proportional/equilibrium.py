@@ -47,7 +47,7 @@ class Players:
     sides: Mapping[str, Side]
 
     @classmethod
-    def of(cls, game: Game, agents: Iterable[str] | None = None) -> Players:
+    def from_game(cls, game: Game, agents: Iterable[str] | None = None) -> Players:
         """Build the players of a game, optionally restricted to ``agents``."""
         there = sorted(game.private if agents is None else agents)
         own = {i: market_inputs(game)[i] for i in there if market_inputs(game)[i]["role"] != RESOURCE}
@@ -55,22 +55,22 @@ class Players:
         market = Market(len(capacities), market_rules(game).get("power", 1.0), math.fsum(capacities))
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
-    def nash(self) -> MarketClearing:
+    def nash_equilibrium(self) -> MarketClearing:
         """Return the price and the traded amounts at the market's Nash equilibrium.
 
         The equilibrium without trade is returned only if there are no gains from trade.
         """
-        return self._clear(lambda side, price: side.answer(price))
+        return self._find_clearing_price(lambda side, price: side.strategic_amount(price))
 
     def optimum(self) -> MarketClearing:
         """Return the welfare optimum, which is also the outcome for price takers."""
-        return self._clear(lambda side, price: side.taking(price))
+        return self._find_clearing_price(lambda side, price: side.price_taking_amount(price))
 
     def welfare(self, amounts: Mapping[str, float]) -> float:
         """Return total valuation minus total cost, as a correctly rounded sum."""
         return math.fsum(side.value(amounts[i]) for i, side in self.sides.items())
 
-    def _clear(self, answer: Callable[[Side, float], float]) -> MarketClearing:
+    def _find_clearing_price(self, answer: Callable[[Side, float], float]) -> MarketClearing:
         """Find the price at which demand equals supply, to machine precision."""
 
         def amounts(price: float) -> dict[str, float]:

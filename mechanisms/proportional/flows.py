@@ -38,7 +38,7 @@ class Sender:
     routes: Sequence[Route]
     suppliers: Mapping[str, float]
 
-    def answer(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
+    def strategic_flows(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
         """Return the consumer's desired flow on each route at these edge prices, given that its own bids
         raise the prices.
 
@@ -50,9 +50,9 @@ class Sender:
             return {e: lambda f: price * r / (r - f) if f < r else math.inf}
 
         costs = {name: cost for e in self.arcs for name, cost in marginal(e, prices[e]).items()}
-        return best_flows(self.routes, self.curve.slope, costs, self._room(self.arcs), start)
+        return best_flows(self.routes, self.curve.slope, costs, self._edge_capacities(self.arcs), start)
 
-    def best(self, others: Mapping[str, float]) -> Numbers:
+    def best_bids(self, others: Mapping[str, float]) -> Numbers:
         """Return the consumer's best bid on each edge, given the other players' total bids. Routes are
         unusable if they contain an edge on which no other player bids.
         """
@@ -66,7 +66,7 @@ class Sender:
             return {e: lambda f: rest * r / (r - f) ** 2 if f < r else math.inf}
 
         costs = {name: cost for e in edges for name, cost in marginal(e).items()}
-        flows = best_flows(open_, self.curve.slope, costs, self._room(edges), [0.0] * len(open_))
+        flows = best_flows(open_, self.curve.slope, costs, self._edge_capacities(edges), [0.0] * len(open_))
         loads = loads_of(open_, flows, list(self.arcs))
         return {e: others[e] * f / (self.suppliers[e] - f) for e, f in loads.items()}
 
@@ -80,18 +80,18 @@ class Sender:
         """
         there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
         totals = {e: b + others[e] for e, b in there.items()}
-        return self.curve.value(self.flow(self.amounts(there, totals))) - math.fsum(there.values())
+        return self.curve.value(self.max_flow(self.amounts(there, totals))) - math.fsum(there.values())
 
     def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
         """Return the gain in money from switching to the best response."""
-        return max(0.0, self.payoff(self.best(others), others) - self.payoff(bids, others))
+        return max(0.0, self.payoff(self.best_bids(others), others) - self.payoff(bids, others))
 
-    def flow(self, amounts: Mapping[str, float]) -> float:
+    def max_flow(self, amounts: Mapping[str, float]) -> float:
         """Return the maximum flow from source to sink with these edge capacities (Edmonds-Karp)."""
         left = {(*self.arcs[e], e, 1): x for e, x in amounts.items()}
         left |= {(b, a, e, -1): 0.0 for a, b, e, _ in left}
         total, least = 0.0, 1e-15 * max(amounts.values(), default=0.0)
-        while way := self._way(left, least):
+        while way := self._shortest_augmenting_path(left, least):
             more = min(left[arc] for arc in way)
             for a, b, e, sign in way:
                 left[a, b, e, sign] -= more
@@ -99,7 +99,7 @@ class Sender:
             total += more
         return total
 
-    def _way(
+    def _shortest_augmenting_path(
         self, left: Mapping[tuple[str, str, str, int], float], least: float
     ) -> list[tuple[str, str, str, int]]:
         """Return a shortest augmenting path from source to sink, or [] if there is none. Only edges with a
@@ -120,5 +120,5 @@ class Sender:
             last = came[last[0]]
         return way
 
-    def _room(self, edges: Sequence[str] | Arcs) -> Numbers:
+    def _edge_capacities(self, edges: Sequence[str] | Arcs) -> Numbers:
         return {e: float(self.suppliers[e]) for e in edges}

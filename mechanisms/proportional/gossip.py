@@ -68,13 +68,13 @@ def gossiping(part: AgentConfig, resume: object = None, behave: Behave | None = 
     bid, rounds, quiet, measured = 0.0, 0, False, dict[str, float]()
     while True:
         posted = about = clearing.answer.price
-        bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
+        bid = bidder.next_bid(bid, clearing.answer, first=not rounds, converged=quiet)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
             # Gossip needs an estimate of the price to decide how accurately to sum the bids. Best-response
             # dynamics post no price, so estimate the price from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             about = market.price(largest)
-        total, restless = yield from adding.up(bid, float(not quiet), about, measured)
+        total, restless = yield from adding.sum_bids(bid, float(not quiet), about, measured)
         clearing.update(total)
         price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
         residual = bidder.residual(bid, total, posted)
@@ -82,7 +82,7 @@ def gossiping(part: AgentConfig, resume: object = None, behave: Behave | None = 
         # test when ``PriceSearch`` sets the price. The search converges only when excess demand is small, and
         # then every player already trades nearly what it wants.
         bounded = bidder.safeguarded and clearing.search is not None
-        quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
+        quiet = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
         tax = side.tax(amount, price)
         measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
         # Stop if every player had converged in the previous round (``restless`` is 0). Converged players keep
@@ -134,7 +134,7 @@ class _BidAggregator:
         self._exactly = market_rules(part)["sums"] == "tree"
         self._sells = float(market_input(part)["role"] == SUPPLIER)
 
-    def up(
+    def sum_bids(
         self, bid: float, restless: float, price: float, measured: Mapping[str, float]
     ) -> Generator[Say, Heard, tuple[float, float]]:
         """Return the sum of all bids, and a number that is positive if any player has not converged.
@@ -150,7 +150,7 @@ class _BidAggregator:
             return gathered.total[0], gathered.total[1]
         # Gossip computes (sum of bids) / (sum of weights). Giving suppliers weight 1 and consumers weight 0
         # makes this the sum of bids per supplier.
-        near = self._accuracy * self._market.total(price) / self._market.suppliers
+        near = self._accuracy * self._market.total_bid_at(price) / self._market.suppliers
         averaged = yield from _noting(
             together(
                 lambda _: ratio(bid, self._part.hears, self._sells),

@@ -103,9 +103,9 @@ def _hold(
     """Compare the outcome in one connected component of the graph with the equilibrium and the welfare
     optimum for that component's players.
     """
-    players = Players.of(game, part.agents)
+    players = Players.from_game(game, part.agents)
     best = players.optimum()
-    target = best if rules["answers"] == "price-taking" else players.nash()
+    target = best if rules["answers"] == "price-taking" else players.nash_equilibrium()
     there = [i for i in players.sides if i in part.reported]
     total = float(results[part.reported[0]]["total"])
     # Collect the bids of the players that sent a result. They may not add up to ``total``, which also
@@ -158,7 +158,7 @@ def _nearest_optimal(side: Side, price: float, amount: float) -> float:
     """Return the player's optimal trade at ``price``. A linear valuation or cost can make many amounts
     optimal; in that case, choose the one closest to ``amount``.
     """
-    low, high = sorted(side.taking(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
+    low, high = sorted(side.price_taking_amount(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
     return min(max(amount, low), high)
 
 

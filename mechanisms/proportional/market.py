@@ -46,7 +46,7 @@ class Market:
         unit = total / self.supply
         return unit if self.power == 1.0 else float(min(unit, _MOST) ** self.power)
 
-    def total(self, price: float) -> float:
+    def total_bid_at(self, price: float) -> float:
         """Return the sum of bids that gives this price."""
         unit = price if self.power == 1.0 else price ** (1.0 / self.power)
         return float(self.supply * unit)
@@ -75,7 +75,7 @@ class Consumer:
         """Return the consumer's payment."""
         return price * amount
 
-    def answer(self, price: float) -> float:
+    def strategic_amount(self, price: float) -> float:
         """Return the demand at this clearing price, given that a higher bid raises the price.
 
         V'(d)(1 - d/K) = p (1 + (c-1) d/K), the condition of a best response at its own clearing price.
@@ -83,12 +83,12 @@ class Consumer:
         r, more, slope = self.market.supply, self.market.power - 1.0, self.curve.slope
         return crossing(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, r)
 
-    def taking(self, price: float) -> float:
+    def price_taking_amount(self, price: float) -> float:
         """Return a price taker's demand: the amount at which its marginal value equals the price."""
         slope = self.curve.slope
         return crossing(lambda d: slope(d) - price, 0.0, self.market.supply)
 
-    def best(self, others: float) -> float | None:
+    def best_bid(self, others: float) -> float | None:
         """Return the best response to the others' total bid.
 
         If that total is 0, any positive bid buys everything, so there is no best one and the result is None.
@@ -135,7 +135,7 @@ class Supplier:
         """Return the supplier's revenue as a negative payment."""
         return 0.0 - price * amount  # subtracting from 0.0 avoids a negative zero
 
-    def answer(self, price: float) -> float:
+    def strategic_amount(self, price: float) -> float:
         """Return the supply at this clearing price, given that supplying more lowers the price.
 
         C'(s) = p (1 - c s/(K-k+s)), clipped to [0, k].
@@ -145,12 +145,12 @@ class Supplier:
             lambda s: price * (1.0 - c * s / (r - self.capacity + s)) - slope(s), 0.0, self.capacity
         )
 
-    def taking(self, price: float) -> float:
+    def price_taking_amount(self, price: float) -> float:
         """Return a price taker's supply: the amount at which its marginal cost equals the price."""
         slope = self.curve.slope
         return crossing(lambda s: price - slope(s), 0.0, self.capacity)
 
-    def best(self, others: float) -> float | None:
+    def best_bid(self, others: float) -> float | None:
         """Return the best response to the others' total bid, or None for a monopolist, which has none."""
         if self.market.suppliers == 1:
             return None
@@ -177,7 +177,7 @@ def payoff(side: Side, bid: float, others: float) -> float:
 def regret(side: Side, bid: float, others: float) -> float:
     """Return the player's gain in money from switching to its best response."""
     others = max(others, 0.0)
-    if (best := side.best(others)) is not None:
+    if (best := side.best_bid(others)) is not None:
         most = payoff(side, best, others)
     # A player without competition has no best bid, so use the payoff that it can approach. A consumer that
     # bids alone can get the whole supply almost for free. A sole supplier can collect all the money that the

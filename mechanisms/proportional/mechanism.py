@@ -73,7 +73,7 @@ class Proportional(Mechanism):
         """Return the settings that all agents know, including the id of the agent that sums the bids."""
         return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Check the market before a run. Also predict its price and welfare if ``thorough`` is set, or if the
         scenario requires a guaranteed fraction of the optimal welfare.
 
@@ -95,7 +95,7 @@ class Proportional(Mechanism):
             )
         if not (thorough or rules["guarantee"]):
             return None
-        players = Players.of(game)
+        players = Players.from_game(game)
         why = unfit(game, players)
         if why is not None and rules["guarantee"]:
             return Precheck(
@@ -103,7 +103,7 @@ class Proportional(Mechanism):
                 "equal capacities and costs whose slope starts at 0 and is convex"
             )
         best = players.optimum()
-        nash = best if rules["answers"] == "price-taking" else players.nash()
+        nash = best if rules["answers"] == "price-taking" else players.nash_equilibrium()
         least = worst_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
         facts = {
             "suppliers": players.market.suppliers,
@@ -118,7 +118,7 @@ class Proportional(Mechanism):
     checks = later("vicinal.mechanisms.proportional.judge:laws")
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade a result stored by version 0.1 by adding the keys that it lacks.
 
         The added error scales are those that version 0.1 used.
@@ -150,8 +150,8 @@ class Proportional(Mechanism):
         """
         from vicinal.mechanisms.proportional.equilibrium import Players
 
-        taking, players = market_rules(game)["answers"] == "price-taking", Players.of(game)
-        cleared = players.optimum() if taking else players.nash()
+        taking, players = market_rules(game)["answers"] == "price-taking", Players.from_game(game)
+        cleared = players.optimum() if taking else players.nash_equilibrium()
         return _amounts({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
 
     workloads = later("vicinal.mechanisms.proportional.simulated:WORKLOADS")

@@ -127,7 +127,7 @@ def sending(part: AgentConfig, resume: object = None, claim: Claim | None = None
 def _stall_detector(part: AgentConfig) -> Callable[[float], bool]:
     """Create a stall detector. The agent calls it with each round's error; True means give up."""
     return (
-        ProgressMonitor(_WINDOW, _PATIENCE).stalled
+        ProgressMonitor(_WINDOW, _PATIENCE).detect_stall
         if market_rules(part).get("safeguarded")
         else lambda _: False
     )
@@ -149,7 +149,7 @@ def _player(
         heard = yield Say(None, kind="answers", accepts=is_answer, report=done, record=measured)
         answers = {e: Answer(*heard.messages[e]) for e in part.in_neighbours} | gone
         if not rounds:
-            own = left_of(own, [e for e, answer in answers.items() if answer.trades])
+            own = left_of(own, [e for e, answer in answers.items() if answer.can_trade])
             side = _side(own, played, answers)
             honest = side if claim is None else _side(own, true, answers)
         else:
@@ -164,7 +164,7 @@ def _player(
             measured = {"allocation": allocation, "tax": tax, "residual": residual}
         if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
-        following = side.ask({e: answer.price for e, answer in answers.items()})
+        following = side.amounts_and_bids_at({e: answer.price for e, answer in answers.items()})
         to = {e: bid for e, bid in following.bids.items() if e not in gone}
         heard = yield Say(to=to, kind="bids", accepts=is_silence, report=done)
         if heard.decision is not None:
@@ -205,11 +205,11 @@ class Buyer:
         self.steepest = curve.slope(0.0)  # the largest marginal value
         self._flows = [0.0] * len(ways)
 
-    def ask(self, prices: Mapping[str, float]) -> _Trader:
+    def amounts_and_bids_at(self, prices: Mapping[str, float]) -> _Trader:
         """Return the consumer's desired amount and bid on each edge at the posted prices. The optimisation
         starts from the previous round's flows.
         """
-        self._flows = self.sender.answer(prices, self._flows)
+        self._flows = self.sender.strategic_flows(prices, self._flows)
         loads = loads_of(self.sender.routes, self._flows, list(self.sender.arcs))
         return _Trader(loads, {e: prices[e] * f for e, f in loads.items()})
 
@@ -217,15 +217,15 @@ class Buyer:
         self, amounts: Mapping[str, float], bids: Mapping[str, float], totals: Mapping[str, float]
     ) -> tuple[float, float]:
         """Return the consumer's total flow and payment."""
-        return self.sender.flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
+        return self.sender.max_flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
 
-    def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
+    def misreport_payoff(self, claim: Claim, others: Mapping[str, float]) -> float:
         """Return the consumer's true payoff from misreporting, with the other players' bids fixed.
         ``claim`` maps the true valuation to a false one. The consumer bids as if the false one were its
         valuation.
         """
         claimed = replace(self.sender, curve=claim(self.sender.curve))
-        return self.sender.payoff(claimed.best(others), others)
+        return self.sender.payoff(claimed.best_bids(others), others)
 
 
 class Seller:
@@ -237,12 +237,12 @@ class Seller:
         self.edge, self.side, self.trades = edge, Supplier(market, curve, capacity), trades
         self.steepest = curve.slope(capacity)  # the largest marginal cost
 
-    def ask(self, prices: Mapping[str, float]) -> _Trader:
+    def amounts_and_bids_at(self, prices: Mapping[str, float]) -> _Trader:
         """Return the desired supply and the bid at the edge's posted price."""
         if not self.trades:
             return _Trader({self.edge: 0.0}, {self.edge: 0.0})
         price = prices[self.edge]
-        amount = self.side.answer(price)
+        amount = self.side.strategic_amount(price)
         return _Trader({self.edge: amount}, {self.edge: price * (self.side.capacity - amount)})
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> dict[str, float]:
@@ -260,13 +260,13 @@ class Seller:
         """Return the supplier's gain from switching to its best bid, or 0 if nobody else bids on its edge."""
         return regret(self.side, bids[self.edge], others[self.edge]) if others[self.edge] > 0.0 else 0.0
 
-    def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
+    def misreport_payoff(self, claim: Claim, others: Mapping[str, float]) -> float:
         """Return the supplier's true payoff from misreporting, with the other players' bids fixed.
         ``claim`` maps the true cost function to a false one. The supplier bids as if the false one were
         its cost.
         """
         rest = others[self.edge]
-        bid = replace(self.side, curve=claim(self.side.curve)).best(rest) if rest > 0.0 else None
+        bid = replace(self.side, curve=claim(self.side.curve)).best_bid(rest) if rest > 0.0 else None
         return payoff(self.side, bid, rest) if bid is not None else 0.0
 
 
@@ -275,7 +275,7 @@ def _side(own: MarketInput, curve: Curve, answers: Mapping[AgentId, Answer]) -> 
     if own["role"] == CONSUMER:
         return Buyer(own, curve, suppliers)
     edge = own["edge"]
-    return Seller(edge, curve, answers[edge].market(), own.get("capacity", 1.0), trades=answers[edge].trades)
+    return Seller(edge, curve, answers[edge].market(), own.get("capacity", 1.0), trades=answers[edge].can_trade)
 
 
 def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, Heard, NetworkMarketResult]:
@@ -289,7 +289,7 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
     measured: dict[str, float] | None = None
     while True:
         answer = opening._replace(total=total, price=posting.price)
-        heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=done, record=measured)
+        heard = yield Say(answer.to_message(), kind="answers", accepts=is_silence, report=done, record=measured)
         if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
         heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_money, report=done)
@@ -297,13 +297,13 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
             break
         bids, rounds = math.fsum(heard.direct.values()), rounds + 1
         wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
-        excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
+        excess = bids / posting.price - supply if answer.can_trade and posting.price else 0.0
         # Keep the price fixed while excess demand is small, because every player then trades nearly what it
         # wants on this edge. Resume the search if price changes on other edges make the excess grow.
         quiet = abs(excess) <= 0.45 * accuracy
         done = stalled(abs(excess)) or quiet
         if not quiet:
-            posting.hear(excess)
+            posting.update_price(excess)
         # If no consumer bid on this edge, announce 0 as the sum of bids. Players read that as "no trade".
         total = bids if wanted > 0.0 else 0.0
         measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}

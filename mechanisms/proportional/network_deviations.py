@@ -43,4 +43,4 @@ def _paid(side: Buyer | Seller, strategy: Strategy, others: Mapping[str, float])
     from vicinal.mechanisms.proportional.strategies import ReportedCurve
 
     lie = strategy.lie(False)
-    return float(side.payoff_of(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others))
+    return float(side.misreport_payoff(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others))

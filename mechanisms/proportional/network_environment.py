@@ -129,7 +129,7 @@ class TwoSidedNetwork(Environment):
             return build(own["valuation"]).value(amount)
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Describe an agent for display. Return a heading, and the agent's role, valuation or cost, and
         position in the network.
         """

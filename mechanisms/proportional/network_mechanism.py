@@ -56,7 +56,7 @@ class ProportionalNetwork(Mechanism):
         rules = super().rules(spec)
         return {**rules, **safeguards(spec), "stopping": {"max_rounds": MOST_ROUNDS, **rules["stopping"]}}
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Refuse the run if suppliers' capacities differ so much that the smallest is lost to rounding."""
         return refuse_capacities(game)
 
@@ -64,7 +64,7 @@ class ProportionalNetwork(Mechanism):
     checks = later("vicinal.mechanisms.proportional.network_judge:laws")
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade a result stored by version 0.1 by adding the keys that it lacks.
 
         The added error scales are those that version 0.1 used.

@@ -102,17 +102,17 @@ def equilibrium(game: Game) -> dict[str, float]:
     posting = {e: IncrementalPricing(max(slopes)) for e in markets_of(game)}
     for _ in range(_MOST):
         prices = {e: one.price for e, one in posting.items()}
-        asked = {i: side.ask(prices).wanted for i, side in sides.items()}
+        asked = {i: side.amounts_and_bids_at(prices).wanted for i, side in sides.items()}
         worst = 0.0
         for e, one in posting.items():
             signed = (x[e] if isinstance(sides[i], Buyer) else -x[e] for i, x in asked.items() if e in x)
             excess = math.fsum(signed)
             worst = max(worst, abs(excess))
-            one.hear(excess)
+            one.update_price(excess)
         if worst <= _CLEARED * smallest:
             break
     return {
-        i: side.sender.flow(asked[i]) if isinstance(side, Buyer) else asked[i][side.edge]
+        i: side.sender.max_flow(asked[i]) if isinstance(side, Buyer) else asked[i][side.edge]
         for i, side in sides.items()
     }
 

@@ -40,13 +40,13 @@ class FalsePosition:
     def __post_init__(self) -> None:
         self.price = LOWEST * self.highest
 
-    def hear(self, excess: float) -> None:
+    def update_price(self, excess: float) -> None:
         """Choose the next price from the excess demand (demand minus supply) at the posted price."""
         before = self.price
         if excess == 0.0:
             self.step = 0.0
             return
-        self._keep(before, excess)
+        self._store_bound(before, excess)
         if self._low is None:
             self.price *= LOWEST
         elif self._high is None:
@@ -57,7 +57,7 @@ class FalsePosition:
             self.price = min(max(between, low), high)  # keep the price in the bracket despite rounding
             self.step = abs(self.price / before - 1.0)
 
-    def _keep(self, price: float, excess: float) -> None:
+    def _store_bound(self, price: float, excess: float) -> None:
         """Store ``price`` as the lower bound on the clearing price if excess demand is positive, and
         otherwise as the upper bound.
         """
@@ -95,7 +95,7 @@ class IncrementalPricing:
     def __post_init__(self) -> None:
         self.price = START * self.highest
 
-    def hear(self, excess: float) -> None:
+    def update_price(self, excess: float) -> None:
         """Choose the next price from the excess demand (demand minus supply) at the posted price."""
         way = (excess > 0.0) - (excess < 0.0)
         if way:

@@ -53,34 +53,34 @@ class DeviatingConduct:
         self._claimed = side if lie.truth else replace(side, curve=ReportedCurve(side.curve, lie))
         self.round = 0
 
-    def answer(self, price: float) -> float:
+    def strategic_amount(self, price: float) -> float:
         """Return how much the deviating player asks to trade at ``price``.
 
         The strategy alters the amount that is optimal for a player who anticipates its own effect on the
         price.
         """
-        return self._asked(self._claimed.answer(price), price)
+        return self._apply_strategy(self._claimed.strategic_amount(price), price)
 
-    def taking(self, price: float) -> float:
+    def price_taking_amount(self, price: float) -> float:
         """Return the amount that a price taker would request at ``price``, altered by the deviation
         strategy.
         """
-        return self._asked(self._claimed.taking(price), price)
+        return self._apply_strategy(self._claimed.price_taking_amount(price), price)
 
-    def best(self, others: float) -> float | None:
+    def best_bid(self, others: float) -> float | None:
         """Return the deviating player's bid, given the other players' total bid.
 
         The strategy alters the amount that the player would trade with its best response.
         """
-        best = self._claimed.best(others)
+        best = self._claimed.best_bid(others)
         if best is None:
             return None
         side, total = self._true, best + others
         amount = side.amount(best, total)
-        asked = self._asked(amount, side.market.price(total))
-        return best if asked == amount else self.bid_for(asked, others)
+        asked = self._apply_strategy(amount, side.market.price(total))
+        return best if asked == amount else self.bid_for_amount(asked, others)
 
-    def bid_for(self, amount: float, others: float) -> float:
+    def bid_for_amount(self, amount: float, others: float) -> float:
         """Return the bid that yields ``amount`` against the others' total bid."""
         r = self._true.market.supply
         if isinstance(self._true, Consumer):
@@ -88,7 +88,7 @@ class DeviatingConduct:
             return others * amount / (r - amount)
         return (self._true.capacity - amount) * others / (r - self._true.capacity + amount)
 
-    def _asked(self, wanted: float, price: float) -> float:
+    def _apply_strategy(self, wanted: float, price: float) -> float:
         self.round += 1
         seen = StrategyContext(self._me, self.round, np.array([price]), _Taker(self._true))
         asked = float(self._strategy.ask(np.array([wanted]), seen)[0])
@@ -106,7 +106,7 @@ class _Taker:
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Return the amount that a price taker wants at this price."""
-        return np.array([self._side.taking(float(price[0]))])
+        return np.array([self._side.price_taking_amount(float(price[0]))])
 
 
 def bidding(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:

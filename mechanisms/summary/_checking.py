@@ -36,7 +36,7 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
     )
     terms = {i: scalable.agree(ground[i].tree, utilities[i], rules) for i in parts}
     agreed = terms[first]
-    rest = scalable.rest_of(agreed, ground[first]._completed(rules), agents)
+    rest = scalable.rest_of(agreed, ground[first].rules_with_default_scale(rules), agents)
     games = {i: scalable.game_of(ground[i], utilities[i], terms[i], rules, rest) for i in parts}
     sides: dict[str, Any] = {i: game.contract for i, game in games.items()}
 

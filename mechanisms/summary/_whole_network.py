@@ -61,7 +61,7 @@ def start_whole_network(parts: Mapping[AgentId, AgentConfig]) -> Block | None:
         return None
     if high.max() > LARGEST or not _shared_terms(low, high, True, rules, "features" in rules, 2).guaranteed:
         return None
-    return _play(parts, edges, UtilityBatch._of_joined(joined, len(parts)), (low, high), scales)
+    return _play(parts, edges, UtilityBatch._from_joined_quadratics(joined, len(parts)), (low, high), scales)
 
 
 def _play(
@@ -72,7 +72,7 @@ def _play(
     scales: Scales | None,
 ) -> Block:
     rules, agents, (low, high) = goods_rules(next(iter(parts.values())).rules), len(parts), curvatures
-    rules = scales.complete(rules) if scales else rules
+    rules = scales.fill_stopping_scale(rules) if scales else rules
     tree = yield from elect_tree(edges)
     # The per-agent protocol exchanges message layouts in this round. Here the layouts are derived from the
     # tree, so the round's messages are empty.
@@ -96,7 +96,7 @@ def _play(
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
     crowd = _Summaries(_TreeRows(tree, weight, behind), contracts)
-    played = yield from play_together(setting, crowd, TreeCounters._of_tree(tree))
+    played = yield from play_together(setting, crowd, TreeCounters._from_tree(tree))
     shared = _shared_fields(agreed, agents, tree.diameter)
     return {i: _result(mark_stalled(played.pop(i), limit), shared) for i in parts}
 
@@ -108,6 +108,6 @@ def _weigh(tree: Tree, low: Vector, high: Vector) -> tuple[Vector, Vector, Vecto
     Returns:
         Each agent's weight, the total weight of the other agents, and the total weight behind each edge.
     """
-    total, lows = 0.5 * (math.fsum(low.tolist()) + math.fsum(high.tolist())), tree.sum_behind(low)
-    behind = 0.5 * (lows + (lows if np.array_equal(low, high) else tree.sum_behind(high)))
+    total, lows = 0.5 * (math.fsum(low.tolist()) + math.fsum(high.tolist())), tree.sum_beyond_edges(low)
+    behind = 0.5 * (lows + (lows if np.array_equal(low, high) else tree.sum_beyond_edges(high)))
     return 0.5 * (low + high) / total, tree.sum(behind) / total, behind / total

@@ -65,7 +65,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     if searches:
         return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
     first = ground[members[0]]
-    rules, tree = first._completed(rules), first.tree
+    rules, tree = first.rules_with_default_scale(rules), first.tree
     try:
         agreed = {i: agree(ground[i].tree, utilities[i], rules) for i in members}
     except Exception as error:
@@ -86,7 +86,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     kind, share = contract_of(rules, tree.agents)
     rows = Rows(members, [ground[i].place for i in members], terms)
     contracts = kind.of_many(UtilityBatch(utilities), stacked(terms), share)
-    if scales := first._scales(rules):
+    if scales := first.derived_scales(rules):
         contracts.penalty = scales.penalty
     crowd = _Summaries(rows, contracts)
     played = yield from play_together(setting, crowd, TreeCounters({i: ground[i].tree for i in members}))

@@ -54,7 +54,7 @@ class SummaryMechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _belongs(self) -> SummaryMechanism:
+    def _check_keys_fit_variant(self) -> SummaryMechanism:
         if self.cap is not None and self.variant != "weighted":
             raise crossed("cap", self.cap, f'no such key, because mechanism.variant = "{self.variant}"')
         if self.parameters == "explicit" and self.delta is None:
@@ -120,7 +120,7 @@ class TreeSummary(GoodsMechanism):
             **({"unguaranteed": True} if mechanism.unguaranteed else {}),
         }
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Predict the price scale and whether convergence is proved. Both depend on the utilities and not on
         the graph.
         """

@@ -65,9 +65,9 @@ class Rows:
                 for one, place in zip(agreed, places, strict=True)
             ]
         )
-        self._lay_out(degree, carried, weights)
+        self._assign_rows(degree, carried, weights)
 
-    def _lay_out(self, degree: NDArray[np.intp], carried: NDArray[np.intp], weights: Matrix) -> None:
+    def _assign_rows(self, degree: NDArray[np.intp], carried: NDArray[np.intp], weights: Matrix) -> None:
         """Find which rows of the stacked message array belong to each agent (member) of the group.
 
         Args:
@@ -87,7 +87,7 @@ class Rows:
         # bit.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
         # Each of these ranges covers the rows of one agent's message that follow its own demand. The method
-        # ``squares`` sums the penalties for inaccurate relaying over each range. It starts the sum one entry
+        # ``relay_penalties`` sums the penalties for inaccurate relaying over each range. It starts the sum one entry
         # early, at the demand's last entry, which it sets to 0.
         self._flat = np.stack([self.own + 1, self._ends], axis=1).ravel()
         self._order = np.argsort(-degree, kind="stable")
@@ -128,11 +128,11 @@ class Rows:
         # Add a spare row, so that the end of the last agent's range is a valid index for ``reduceat``.
         targets = np.zeros((self.count + 1, said.shape[1]))
         targets[self._behind] = np.add.reduceat(messages[self._added], self._segments, axis=0)
-        others = self._total(targets)
+        others = self._others_total_demand(targets)
         targets[self._carried] = messages[self._repeated]
         return SummaryView(others, messages[self._echoes], targets[:-1])
 
-    def _total(self, targets: Matrix) -> Matrix:
+    def _others_total_demand(self, targets: Matrix) -> Matrix:
         """Return, for each agent, the total demand of all other agents.
 
         The demands of its neighbours' subtrees are added in the same order as by ``np.add.reduce`` for a
@@ -146,7 +146,7 @@ class Rows:
             total[self._order[:members]] += targets[first[:members] + place]
         return total
 
-    def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
+    def relay_penalties(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
         """Return each agent's tax penalty for relaying demands inaccurately. ``targets`` holds the sums and
         copies of demands that it should have sent.
         """
@@ -160,16 +160,16 @@ class Rows:
     def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
         """Return each agent's distance from its best response; see ``SummaryContract.residual``."""
         echoes = (view.own - said[self.own]) * self._inverse[self.own]
-        return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._lengths(echoes)))
+        return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._row_lengths(echoes)))
 
     def size(self, message: Matrix) -> Vector:
         """Return the weighted norm of each agent's message; see ``SummaryContract.size``."""
         return self._norm(message * self._inverse)
 
     def _norm(self, scaled: Matrix) -> Vector:
-        return np.asarray(np.maximum.reduceat(self._lengths(scaled), self.own))
+        return np.asarray(np.maximum.reduceat(self._row_lengths(scaled), self.own))
 
-    def _lengths(self, scaled: Matrix) -> Vector:
+    def _row_lengths(self, scaled: Matrix) -> Vector:
         if self._together:
             return np.asarray(np.sqrt(np.add.reduce(scaled * scaled, axis=1)))
         return np.asarray(np.maximum.reduce(np.abs(scaled), axis=1))
@@ -192,7 +192,7 @@ class _TreeRows(Rows):
         # a copy of the root's demand.
         copies = tree.downward.copy()
         copies[first_edge[neighbour[0]]] = True
-        self._lay_out(degree, tree.where(copies).sizes, np.insert(behind, first_edge, own, axis=0))
+        self._assign_rows(degree, tree.filter_items(copies).sizes, np.insert(behind, first_edge, own, axis=0))
         self._repeated = self.own[neighbour[copies]]
         self._echoes = self._carried[np.argsort(neighbour[copies])]
         # The total demand beyond a tree edge is the neighbour's own demand plus the totals that the neighbour
@@ -241,5 +241,5 @@ class _Summaries:
         """
         rules, demand = self._rules, said[self._rows.own]
         allocation, price = rules.allocation(demand, view), rules.price(view)
-        squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)
+        squares = self._rows.relay_penalties(said, view.targets, rules.penalty) + rules.anchor(demand, view)
         return allocation, price, (price * (allocation - rules.share)).sum(axis=-1) + squares

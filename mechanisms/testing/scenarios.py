@@ -162,6 +162,6 @@ def _lies(loaded: LoadedScenario) -> Finding:
             sorted({*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])})
         )
         report = experiment(stage, DeviateOptions((agent,), name, sizes, rounds=LYING), known=honest)
-        gain, _, size = report.best_held
+        gain, _, size = report.best_unilateral_deviation
         worst.see(gain / report.scale, f"{agent} gains {gain:.3g} by {name} {size:g}")
     return worst.finding("no lie pays", PAYS)

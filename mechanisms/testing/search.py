@@ -37,11 +37,11 @@ class Deviations(Search):
 
     payoff = utility
 
-    def size(self, message: Matrix) -> float:
+    def deviation_scale(self, message: Matrix) -> float:
         """Return the scale of the deviations to try, which is the size of the equilibrium messages."""
         return self.instance.size
 
-    def rounding(self, message: Matrix) -> float:
+    def rounding_error_scale(self, message: Matrix) -> float:
         """Return the scale of the payoff's rounding error: the magnitude of the payoff's largest term, but at
         least 1.
         """
@@ -63,7 +63,7 @@ def best_deviation(instance: Instance, agent: AgentId, profile: Profile, salt: i
     if instance.draw is not None:
         others += [instance.draw(agent, search.rng) for _ in range(20)]
     same = [other.copy() for other in others if other.shape == message.shape]
-    best, how = search.best(message, "its message", search.candidates(message, same, SIZES))
-    return (best - rest) / search.rounding(message), (
+    best, how = search.find_highest_payoff(message, "its message", search.candidate_messages(message, same, SIZES))
+    return (best - rest) / search.rounding_error_scale(message), (
         f"{agent} gains {best - rest:.3g} (on a payoff of {rest:.6g}) by {how}"
     )

@@ -46,17 +46,17 @@ class Domain:
     size: float
     seed: int
 
-    def points(self, count: int, salt: int) -> Vector:
+    def sample_points(self, count: int, salt: int) -> Vector:
         """Sample allocations from the region, shape (count, K)."""
         rng = np.random.default_rng([self.seed, 7, salt])
         reach = self.size * 10 ** rng.uniform(-2, 0.5, (count, 1))
         return self.around + reach * rng.uniform(-1, 1, (count, self.utility.goods))
 
-    def pairs(self, count: int, salt: int) -> list[tuple[Vector, Vector]]:
+    def sample_pairs(self, count: int, salt: int) -> list[tuple[Vector, Vector]]:
         """Sample pairs of allocations at various distances, some of which differ in only one good."""
         rng = np.random.default_rng([self.seed, 8, salt])
         result = []
-        for k, x in enumerate(self.points(count, salt)):
+        for k, x in enumerate(self.sample_points(count, salt)):
             step = rng.normal(size=x.shape) * self.size * 10 ** rng.uniform(-3, 0)
             if k % 2 and x.size > 1:
                 step *= np.eye(x.size)[k % x.size]
@@ -81,7 +81,7 @@ def well_formed(domain: Domain) -> Finding:
             worst.count(f"the {name} curvature is {bound!r}, expected {u.goods} positive numbers")
     if not worst.number and not (low <= high).all():
         worst.count(f"the lowest curvature {low} is above the highest {high}")
-    for x in domain.points(5, 0):
+    for x in domain.sample_points(5, 0):
         if not isinstance(u.value(x), float) or not np.isfinite(u.value(x)):
             worst.count(f"value is {u.value(x)!r} at {x}, expected a finite float")
         if not _is_vector(u.gradient(x), u.goods):
@@ -100,7 +100,7 @@ def _is_vector(value: object, goods: int) -> bool:
 
 def deterministic(domain: Domain) -> Finding:
     """Check that repeated calls give identical results and do not modify their arguments."""
-    worst, u, points = WorstCase(), domain.utility, domain.points(6, 1)
+    worst, u, points = WorstCase(), domain.utility, domain.sample_points(6, 1)
 
     def answers(x: Vector) -> Vector:
         try:
@@ -122,7 +122,7 @@ def deterministic(domain: Domain) -> Finding:
 def gradient(domain: Domain) -> Finding:
     """Check that ``gradient`` is the derivative of ``value``, by integrating it along line segments."""
     worst, u = WorstCase(), domain.utility
-    for x, y in domain.pairs(20, 2):
+    for x, y in domain.sample_pairs(20, 2):
         step = y - x
 
         def slope(t: float, x: Vector = x, step: Vector = step) -> float:
@@ -163,7 +163,7 @@ def curvature(domain: Domain) -> Finding:
     """
     worst, u = WorstCase(), domain.utility
     low, high = u.curvature
-    for x, y in domain.pairs(200, 3):
+    for x, y in domain.sample_pairs(200, 3):
         d, fall = y - x, u.gradient(x) - u.gradient(y)
         # Curvature is estimated as the difference of two gradients divided by the step length. Estimate the
         # rounding error of that difference, so that the check can allow for it.
@@ -187,7 +187,7 @@ def concave(domain: Domain) -> Finding:
     Midpoints must lie above the chord by at least half the margin that the lowest curvature implies.
     """
     worst, u = WorstCase(), domain.utility
-    for x, y in domain.pairs(100, 4):
+    for x, y in domain.sample_pairs(100, 4):
         middle, chord = u.value(0.5 * (x + y)), 0.5 * (u.value(x) + u.value(y))
         scale = max(1.0, abs(u.value(x)), abs(u.value(y)))
         chord += float(u.curvature[0].min() * np.square(x - y).sum()) / 16
@@ -204,9 +204,9 @@ def separable(domain: Domain) -> Finding:
     worst, u = WorstCase(), domain.utility
     if not u.separable or u.goods == 1:
         return Finding("separable", None, 0, "not claimed" if not u.separable else "there is one good")
-    for x in domain.points(20, 5):
+    for x in domain.sample_points(20, 5):
         for k in range(u.goods):
-            other = domain.points(1, 6)[0]
+            other = domain.sample_points(1, 6)[0]
             other[k] = x[k]
             here, there = float(u.gradient(x)[k]), float(u.gradient(other)[k])
             worst.see(
@@ -225,7 +225,7 @@ def demand(domain: Domain) -> Finding:
     worst, u = WorstCase(), domain.utility
     high = float(u.curvature[1].max())
     rng = np.random.default_rng([domain.seed, 9])
-    for k, x in enumerate(domain.points(60, 7)):
+    for k, x in enumerate(domain.sample_points(60, 7)):
         ridge = (0.0, 10 ** rng.uniform(-3, 3), 10 ** rng.uniform(-3, 3, u.goods))[k % 3]
         price = u.gradient(x) - ridge * x
         try:

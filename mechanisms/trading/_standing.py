@@ -24,8 +24,8 @@ class NeedsAdapter(StandingAdapter):
 
     private_keys = ("draw",)
 
-    def check_public(self) -> None:
-        self._public = self.build(self.spec)
+    def check_public_settings(self) -> None:
+        self._public = self.build_private_inputs(self.spec)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         own = dict(self._public[member])

@@ -48,7 +48,7 @@ class _Round(NamedTuple):
     price: float
 
     @property
-    def claim(self) -> float:
+    def free_link_request(self) -> float:
         """The bandwidth that the agent requests on zero-price links. It asks only for what it can use: the
         smallest bandwidth that it bought on its other links.
         """
@@ -103,14 +103,14 @@ class LinkBidder:
             last = _Round(costs, got, {j: Offer(*offer) for j, offer in offers.items()}, price)
         self._last = last
 
-    def bids(self) -> dict[str, tuple[LinkBid, ...]]:
+    def bids_by_recipient(self) -> dict[str, tuple[LinkBid, ...]]:
         """Return this agent's bids, grouped by recipient. Each bid goes to the agent that manages its link.
 
         A bid holds the link's name, the bid's cost, the amount that this agent can afford, the bid's weight
         in the price update, and this agent's amount in the previous round.
         """
         said: dict[str, tuple[LinkBid, ...]] = {}
-        claim = self._last.claim if self._last is not None else 0.0
+        claim = self._last.free_link_request if self._last is not None else 0.0
         for link, holder in self._links.items():
             cost = self._costs[link]
             weight = 0.5 * (min(cost or 0.0, 1.0) + 1.0 / len(self._links))
@@ -118,7 +118,7 @@ class LinkBidder:
             said[holder] = (*said.get(holder, ()), (link, cost, self._amount, weight, claim, *coefficient))
         return said
 
-    def _position(self) -> tuple[float, ...]:
+    def current_spending(self) -> tuple[float, ...]:
         """Return what this agent currently spends on each link, for stall detection."""
         return tuple(cost or 0.0 for cost in self._costs.values())
 
@@ -131,7 +131,7 @@ class LinkBidder:
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
 
-    def hear(self, said: Mapping[str, Sequence[NamedPriceReply]]) -> None:
+    def process_replies(self, said: Mapping[str, Sequence[NamedPriceReply]]) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids."""
         if not self._links:
             return
@@ -148,17 +148,17 @@ class LinkBidder:
                 fits,
             )
         if self._last is not None:
-            self._close(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
-        self._last = self._seen(grants)
+            self._evaluate_round(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
+        self._last = self._summarise_round(grants)
         prices = {j: grants[j][0] for j in self._links}
         if not any(prices.values()):  # all prices are zero only if some link's manager is dishonest
             prices = dict.fromkeys(prices, 1.0)
         if self._best:
-            self._approach(prices)
+            self._move_towards_best_response(prices)
         else:
             self._costs, self._amount = split(prices), affordable(prices.values(), self._power)
 
-    def _seen(self, grants: Mapping[str, Grant]) -> _Round:
+    def _summarise_round(self, grants: Mapping[str, Grant]) -> _Round:
         got: dict[str, float | None] = {}
         offers = {}
         for j, cost in self._costs.items():
@@ -172,13 +172,13 @@ class LinkBidder:
             offers[j] = Offer(supply, others)
         return _Round(self._costs, got, offers, math.fsum(grants[j][1] for j in self._costs))
 
-    def _close(self, last: _Round, fits: bool) -> None:
+    def _evaluate_round(self, last: _Round, fits: bool) -> None:
         """Compute the outcome of a round and test it for convergence.
 
         The bids form an equilibrium if no agent can gain. If in addition no amount is worth more than it
         costs, the links can bound the shortfall in welfare.
         """
-        amount = last.claim if fits else 0.0
+        amount = last.free_link_request if fits else 0.0
         own = [last.got.get(j, 0.0) for j in self._needs]
         self.allocation = (min(amount if x is None else x for x in own) if fits else 0.0,) if own else ()
         self.costs = last.costs
@@ -187,7 +187,7 @@ class LinkBidder:
         dear = raised(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
         self.satisfied = self.regret is not None and self.regret <= self._tolerance and dear
 
-    def _approach(self, prices: Mapping[str, float]) -> None:
+    def _move_towards_best_response(self, prices: Mapping[str, float]) -> None:
         """Move the bids halfway to the best response, on a logarithmic scale. Full steps could cycle."""
         assert self._last is not None
         best = best_response(self._last.offers, self._power)

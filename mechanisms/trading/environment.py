@@ -60,7 +60,7 @@ class Draw(Section):
     )
 
     @model_validator(mode="after")
-    def _ranges(self) -> Draw:
+    def _check_ranges(self) -> Draw:
         low, high = self.each
         if not 1 <= low <= high <= self.links:
             expected = f"[lo, hi], whole numbers with 1 <= lo <= hi <= {self.links}, the number of links"
@@ -103,7 +103,7 @@ class BandwidthSection(Section):
     )
 
     @model_validator(mode="after")
-    def _one_way(self) -> BandwidthSection:
+    def _check_listed_or_random(self) -> BandwidthSection:
         if self.draw is None:
             for key in ("links", "needs"):
                 if getattr(self, key) is None:
@@ -114,7 +114,7 @@ class BandwidthSection(Section):
             raise crossed("draw", "a table", "no such table beside environment.links and environment.needs")
         return self
 
-    def _coefficients(self) -> dict[str, dict[str, float]]:
+    def amounts_per_job(self) -> dict[str, dict[str, float]]:
         """Return the amount of each link that each agent needs per job, as ``{agent: {link: amount}}``. Zero
         amounts are omitted, as are agents that list their links without amounts.
         """
@@ -142,7 +142,7 @@ def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Nee
             for j in links
             if j in needs
         ]
-    tables = section._coefficients()
+    tables = section.amounts_per_job()
     used = {i: tuple(sorted(tables.get(i, own))) for i, own in needs.items()}
     if not any(used.values()):
         got = "names no link" if needs else "is empty"
@@ -206,7 +206,7 @@ class Bandwidth(Environment):
     section: ClassVar[type[Section]] = BandwidthSection
     estimate_problem_size = later("vicinal.mechanisms.trading._footprint:count")
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """Return an [environment] section with one link per entry of ``capacities``. Every agent needs
         every link.
 
@@ -287,7 +287,7 @@ class Bandwidth(Environment):
                 own[i]["reach"] = {j: holders[j] for j in reach}
             if i in needs and not wanted:
                 own[i]["idle"] = True
-        for i, table in spec.environment._coefficients().items():
+        for i, table in spec.environment.amounts_per_job().items():
             own[i]["coefficients"] = table
         if spec.environment.informed:
             for i in filter(needs.get, needs):
@@ -301,11 +301,11 @@ class Bandwidth(Environment):
         section = spec.environment
         links, needs = resolve(section, spec.seed)
         plain = section.model_dump(mode="json", exclude_none=True, exclude={"draw", "seed"})
-        wanted = {i: list(js) for i, js in needs.items()} | section._coefficients()
+        wanted = {i: list(js) for i, js in needs.items()} | section.amounts_per_job()
         sections = {"environment": {**plain, "links": links, "needs": wanted}}
         if isinstance(spec.mechanism, TradingMechanism):
             mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
-            sections["mechanism"] = {**mechanism, "response": spec.mechanism._response(spec.defaults)}
+            sections["mechanism"] = {**mechanism, "response": spec.mechanism.selected_price_rule(spec.defaults)}
         return sections
 
     def optimum(self, game: Game) -> Amounts:
@@ -334,7 +334,7 @@ class Bandwidth(Environment):
 
         return allocation_welfare(game, amounts)
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading, the links that the agent needs and the links that it manages, for display."""
         table = own.get("coefficients")
         told = {

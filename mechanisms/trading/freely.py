@@ -33,7 +33,7 @@ def trading_freely(part: AgentConfig, resume: tuple[object, object, object] | No
     monitor = ProgressMonitor(enabled="detect_stall" in trading_rules(part))
     plan = AsynchronousPlan(
         set_up=lambda: survey(part.agent),
-        rule=lambda routes, state: monitor.watch(
+        rule=lambda routes, state: monitor.add_stall_detection(
             lambda inner: counters(routes.diameter + 1, inner), routes.diameter, state
         ),
         fold=throughout,
@@ -57,11 +57,11 @@ def _bidding(
     measured: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
     if resume is not None:
         bidder.state, links.state, (ticks, quiet, priced) = resume
-        measured = measurements(links.prices, bidder.allocation, bidder.regret)
+        measured = measurements(links.previous_prices, bidder.allocation, bidder.regret)
     while True:
-        bids, monitor.position = bidder.bids(), bidder._position()
+        bids, monitor.position = bidder.bids_by_recipient(), bidder.current_spending()
         heard = yield Say(
-            links.grants if priced else None,
+            links.price_replies if priced else None,
             to={src: own for src, own in bids.items() if src != me},
             kind="trading",
             accepts=bidder.accepts,
@@ -71,18 +71,18 @@ def _bidding(
             snapshot=(bidder.state, links.state, (ticks, quiet, priced)),
         )
         if heard.direct or me in bids:
-            links.hear(heard.direct, bids.get(me, ()))
+            links.deliver_bids(heard.direct, bids.get(me, ()))
             priced = True
         # Skip neighbours that sent no prices. A link has no price until it has received a bid.
         said = {src: grants for src, grants in heard.messages.items() if grants is not None}
         if all(holder in said or holder == me for holder in bids):
-            bidder.hear({**said, me: links.grants if priced else ()})
+            bidder.process_replies({**said, me: links.price_replies if priced else ()})
             ticks += 1
         if heard.decision is not None or ticks == limit:
             return TradingPostResult(
                 bidder.allocation,
                 bidder.costs,
-                links.prices,
+                links.previous_prices,
                 bidder.could,
                 len(routes.agents),
                 routes.diameter,
@@ -91,6 +91,6 @@ def _bidding(
                 stalled=monitor.progress.stalled,
             )
         quiet, measured = (
-            bidder.satisfied and links.settled,
-            measurements(links.prices, bidder.allocation, bidder.regret),
+            bidder.satisfied and links.all_converged,
+            measurements(links.previous_prices, bidder.allocation, bidder.regret),
         )

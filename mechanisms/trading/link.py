@@ -63,9 +63,9 @@ class LinkMarket:
         self.was, self.settled = 0.0, False
         self._automatic = contract["response"] == "auto"
         if lasting:
-            self._fall_back()  # momentum overshoots when asynchronous bids respond to stale prices
+            self.disable_momentum()  # momentum overshoots when asynchronous bids respond to stale prices
 
-    def _fall_back(self) -> None:
+    def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
         choice open (``mechanism.response = "auto"``).
         """
@@ -83,7 +83,7 @@ class LinkMarket:
         self._bids, known, self._rule.memory = state
         self._price, self._paid, self._rest, self._fits, self.was, self.settled = known
 
-    def accepts(self, bid: BidTerms) -> bool:
+    def is_valid_bid(self, bid: BidTerms) -> bool:
         """Return whether a bid costs at most the bidder's budget and claims at most this link's capacity."""
         cost, *rest = bid
         if not (cost is None or (type(cost) is float and 0.0 <= cost <= 1.0 + BUDGET)):
@@ -105,7 +105,7 @@ class LinkMarket:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
-    def hear(self, bids: Mapping[str, BidTerms]) -> None:
+    def process_bids(self, bids: Mapping[str, BidTerms]) -> None:
         """Update the link's price from one round's bids, and test whether the previous round had converged.
         The test lags by a round because bidders report what they received with their next bid.
 
@@ -113,12 +113,12 @@ class LinkMarket:
             bids: agent -> (cost or None, affordable amount, weight, previous amount). If needs have
                 coefficients, amounts count jobs and the coefficient follows.
         """
-        self._close(
+        self._test_convergence(
             {i: float(bid[3]) for i, bid in bids.items()},
             {i: _coefficient(bid) * bid[3] for i, bid in bids.items()},
         )
         self._bids = bids
-        wanted = [self._read(bid) for bid in bids.values()]
+        wanted = [self._parse_bid(bid) for bid in bids.values()]
         costs = [one.cost / one.factor for one in wanted]
         size = raised(self._supply, self._power)
         top = max(costs, default=0.0)
@@ -134,12 +134,12 @@ class LinkMarket:
             # bids imply.
             self._price = self._paid
         elif bids:
-            self._price = self._rule.next(self._price, self._paid, wanted)
+            self._price = self._rule.next_price(self._price, self._paid, wanted)
             if self._lasting:
                 least = min(raised(one.amount, -self._power) / one.factor for one in wanted)
                 self._price = max(self._price, WORTHLESS * least)
 
-    def _read(self, bid: BidTerms) -> BidderDemand:
+    def _parse_bid(self, bid: BidTerms) -> BidderDemand:
         """Parse a bid into a ``BidderDemand``. The bid counts demand in the bidder's jobs, so convert it to
         units of this link's capacity.
         """
@@ -147,7 +147,7 @@ class LinkMarket:
         return BidderDemand(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
 
     @property
-    def grant(self) -> tuple[float, float, float, float, bool]:
+    def price_reply(self) -> tuple[float, float, float, float, bool]:
         """The reply that this link sends to all its bidders.
 
         It holds the next price, the price paid, the combined cost of all bids except the highest, the supply,
@@ -155,7 +155,7 @@ class LinkMarket:
         """
         return self._price, self._paid, self._rest, self._supply, self._fits
 
-    def _close(self, got: Mapping[str, float], loads: Mapping[str, float]) -> None:
+    def _test_convergence(self, got: Mapping[str, float], loads: Mapping[str, float]) -> None:
         """Test the previous round for convergence.
 
         A priced link must be fully used, unless all its bids are negligible. This brings amounts close to the
@@ -203,12 +203,12 @@ class HostedLinks:
         for link, own in zip(self._links.values(), state, strict=True):
             link.state = own
 
-    def _fall_back(self) -> None:
+    def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
         choice open (``mechanism.response = "auto"``).
         """
         for link in self._links.values():
-            link._fall_back()
+            link.disable_momentum()
 
     def accepts(self, told: object, src: str) -> bool:
         """Return whether a direct message contains only valid bids on links that this agent manages."""
@@ -217,33 +217,33 @@ class HostedLinks:
             and len(bid) == self._fields
             and type(bid[0]) is str
             and bid[0] in self._links
-            and self._links[bid[0]].accepts(bid[1:])
+            and self._links[bid[0]].is_valid_bid(bid[1:])
             for bid in told
         )
 
-    def hear(self, told: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
+    def deliver_bids(self, told: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
         """Deliver the neighbours' and this agent's bids to the links, in order of bidder id."""
         bids: dict[str, dict[str, BidTerms]] = {name: {} for name in self._links}
         for src, every in sorted({**told, self._me: own}.items()):
             for bid in every:
                 bids[bid[0]][src] = bid[1:]
         for name, link in self._links.items():
-            link.hear(bids[name])
+            link.process_bids(bids[name])
 
     @property
-    def grants(self) -> tuple[NamedPriceReply, ...]:
+    def price_replies(self) -> tuple[NamedPriceReply, ...]:
         """The price replies of all links that this agent manages, which it broadcasts to its neighbours."""
-        return tuple((name, *link.grant) for name, link in self._links.items())
+        return tuple((name, *link.price_reply) for name, link in self._links.items())
 
     @property
-    def prices(self) -> dict[str, float]:
+    def previous_prices(self) -> dict[str, float]:
         """Each link's price in the previous bidding round. The prices lag because the outcome of the
         latest round is not yet fully known.
         """
         return {name: link.was for name, link in self._links.items()}
 
     @property
-    def settled(self) -> bool:
+    def all_converged(self) -> bool:
         """Whether all links that this agent manages have converged. The answer lags by one round, because the
         outcome of the latest round is not yet fully known.
         """

@@ -85,10 +85,10 @@ class TradingPost(Mechanism):
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, with the price update rule (``response``) filled in."""
-        rules = {**super().rules(spec), "response": spec.mechanism._response(spec.defaults)}
+        rules = {**super().rules(spec), "response": spec.mechanism.selected_price_rule(spec.defaults)}
         if spec.defaults > 1 or rules["response"] == "auto":
             rules["detect_stall"] = True
-        if spec.environment._coefficients():
+        if spec.environment.amounts_per_job():
             rules["coefficients"] = True
         return rules
 
@@ -97,7 +97,7 @@ class TradingPost(Mechanism):
         from vicinal.mechanisms.trading.environment import resolve
 
         rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
-        logs, tables = [math.log(supply) for supply in links.values()], spec.environment._coefficients()
+        logs, tables = [math.log(supply) for supply in links.values()], spec.environment.amounts_per_job()
         sizes: dict[str, list[float]] = {}
         for i, own in needs.items():
             for link in own:

@@ -44,23 +44,23 @@ class Post:
         """The exponent 1 - rho in the cost of a bid: a bid b costs b^power."""
         return 1.0 - self.rho
 
-    def _need(self, agent: str, link: str) -> float:
+    def _units_per_job(self, agent: str, link: str) -> float:
         return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
 
-    def _weigh(self, agent: str, link: str, cost: float | None) -> float:
+    def _normalised_cost(self, agent: str, link: str, cost: float | None) -> float:
         """Normalise a bid's cost, so that bids can be compared between agents that need different amounts of
         the link.
 
         The result is what the same bid would cost an agent that needs one unit of the link per job.
         """
-        return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
+        return cost / raised(self._units_per_job(agent, link), self.rho) if cost else 0.0
 
-    def _offer(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
+    def _offer_facing(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
         """Return the link capacity and the competing bids that ``agent`` faces. Both are rescaled so that one
         unit of the link is what the agent needs for one job.
         """
-        others = pooled((self._weigh(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
-        need = self._need(agent, link)
+        others = pooled((self._normalised_cost(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
+        need = self._units_per_job(agent, link)
         return Offer(self.supplies[link] / need, others * raised(need, self.rho))
 
     def prices(self, bids: Bids) -> dict[str, float]:
@@ -68,7 +68,7 @@ class Post:
         every: dict[str, list[float | None]] = {j: [] for j in self.supplies}
         for i, own in bids.items():
             for j, cost in own.items():
-                every[j].append(self._weigh(i, j, cost))
+                every[j].append(self._normalised_cost(i, j, cost))
         return {
             j: pooled(costs, self.power) / raised(self.supplies[j], self.power) for j, costs in every.items()
         }
@@ -79,15 +79,15 @@ class Post:
         got: dict[str, dict[str, float]] = {}
         asked: dict[str, float] = dict.fromkeys(self.supplies, 0.0)
         for i, own in bids.items():
-            room = {j: self.supplies[j] / self._need(i, j) for j in own}
+            room = {j: self.supplies[j] / self._units_per_job(i, j) for j in own}
             paid = {
-                j: share(c, self._need(i, j) * prices[j], room[j], self.power) for j, c in own.items() if c
+                j: share(c, self._units_per_job(i, j) * prices[j], room[j], self.power) for j, c in own.items() if c
             }
             free = [j for j, cost in own.items() if cost is None and not prices[j]]
             claim = min([*paid.values(), *(room[j] for j in free)]) if paid else 0.0
             got[i] = {**dict.fromkeys(own, 0.0), **paid, **dict.fromkeys(free, claim)}
             for j in free:
-                asked[j] += self._need(i, j) * claim
+                asked[j] += self._units_per_job(i, j) * claim
         over = {j for j, amount in asked.items() if amount > self.supplies[j] * (1.0 + FITS)}
         for i, own in bids.items():
             if any(cost is None and j in over for j, cost in own.items()):
@@ -104,7 +104,7 @@ class Post:
         summed directly, because subtracting the agent's bid from the total would lose precision.
         """
         return {
-            j: self._offer(agent, j, {i: own[j] for i, own in bids.items() if j in own})
+            j: self._offer_facing(agent, j, {i: own[j] for i, own in bids.items() if j in own})
             for j in sorted(self.needs[agent])
         }
 
@@ -129,7 +129,7 @@ class Post:
                 users[j][i] = cost
         found = {}
         for i, amount in self.utilities(bids).items():
-            offers = [self._offer(i, j, users[j]) for j in self.needs[i]]
+            offers = [self._offer_facing(i, j, users[j]) for j in self.needs[i]]
             found[i] = max(most(offers, self.power) / amount - 1.0, 0.0) if amount else math.inf
         return found
 

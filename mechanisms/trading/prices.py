@@ -55,7 +55,7 @@ class Rule(Protocol):
 
     memory: tuple[float, ...]
 
-    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
+    def next_price(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """Return the next price, or 0 if the link is free.
 
         Args:
@@ -81,8 +81,8 @@ class Response:
         self._supply, self._relaxation = supply, relaxation
         self.memory: tuple[float, ...] = (0.0,)  # the link's last price before its price fell to 0
 
-    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
-        """Return the next price; see ``Rule.next``."""
+    def next_price(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
+        """Return the next price; see ``Rule.next_price``."""
         demand, (last,) = math.fsum(one.amount for one in wanted), self.memory
         if not price and not last:
             return paid  # the link has never had a positive price
@@ -114,9 +114,9 @@ class Curvature:
         # The state for Nesterov momentum: (the last price before momentum was added, the momentum parameter).
         self.memory: tuple[float, ...] = (math.nan, 1.0)
 
-    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
-        """Return the next price; see ``Rule.next``."""
-        new = self._minimum(price, wanted)
+    def next_price(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
+        """Return the next price; see ``Rule.next_price``."""
+        new = self._predicted_clearing_price(price, wanted)
         if not self._momentum:
             return new
         before, last = self.memory
@@ -127,7 +127,7 @@ class Curvature:
         self.memory = (new, theta)
         return max(new + push * moved, 0.25 * new)
 
-    def _minimum(self, price: float, wanted: Sequence[BidderDemand]) -> float:
+    def _predicted_clearing_price(self, price: float, wanted: Sequence[BidderDemand]) -> float:
         """Return the link's next price x >= 0, at which the bidders' predicted demand equals the supply.
 
         The equation is sum_i (P_i + (x - q) / w_i)^(-1/power) = supply. Here q is the previous price, P_i is

@@ -27,14 +27,14 @@ class TradingMechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _belongs(self) -> TradingMechanism:
+    def _check_relaxation(self) -> TradingMechanism:
         if self.relaxation != 1.0 and self.response != "price" and "response" in self.model_fields_set:
             raise crossed(
                 "relaxation", self.relaxation, f'no such key, because mechanism.response = "{self.response}"'
             )
         return self
 
-    def _response(self, defaults: int) -> str:
+    def selected_price_rule(self, defaults: int) -> str:
         """Return the name of the price update rule that the scenario selects, or else the default.
 
         The default is "price" when ``defaults`` is 1 or a relaxation factor is set, and "auto" otherwise.

@@ -27,7 +27,7 @@ class Need(Strategy):
         if size != int(size):
             raise ValueError(f"size {size:g}: expected a whole number of links")
 
-    def needs(self, own: BandwidthInput) -> dict[str, str]:
+    def claimed_needs(self, own: BandwidthInput) -> dict[str, str]:
         """Return the links that the agent claims to need, each mapped to the agent that manages it."""
         truth, others, size = dict(own["needs"]), dict(own.get("reach", {})), int(self.size)
         if size < 0:
@@ -38,4 +38,4 @@ class Need(Strategy):
 def claimed(own: Mapping[str, object], strategy: Strategy | None) -> dict[str, str]:
     """Return the links that an agent claims, which are its true needs unless the strategy is ``Need``."""
     typed = cast("BandwidthInput", own)  # max-min sharing also calls this, with its own type of input
-    return strategy.needs(typed) if isinstance(strategy, Need) else dict(typed["needs"])
+    return strategy.claimed_needs(typed) if isinstance(strategy, Need) else dict(typed["needs"])

@@ -48,7 +48,7 @@ class Account:
         self, config: NetworkConfig, ledger: Ledger, submit: Submit, now: float, nonce: str, *, device: bool
     ) -> None:
         self._config, self._ledger, self._submit = config, ledger, submit
-        stored, share = DurableState.load(ledger), config.fallback_of(ledger.member)
+        stored, share = DurableState.load(ledger), config.fallback_share_of(ledger.member)
         self.is_new = stored is None
         self.state = stored or DurableState(Limits([(0, share)]), share)
         self._limits = self.state.limits
@@ -57,21 +57,21 @@ class Account:
         self._storing_input, self._submitted_input = False, self.state.update
         self._input_callbacks: list[Done] = []
         if self.is_new:
-            self.block(config.number_at(now))
+            self.zero_recent_limits(config.decision_number_at(now))
         # Start the schedule's revision number at no less than the Unix time in milliseconds, so that it keeps
         # growing even if the ledger was lost.
         revision = max(self.state.revision + _REVISION_GAP, int(now * 1000))
-        steps = self._limits.build_steps(config.interval, config.guard)
-        self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.size > 0)
+        steps = self._limits.build_schedule_steps(config.interval, config.guard)
+        self.sender = ScheduleSender(steps, revision, nonce, attached=device and config.resource_count > 0)
 
-    def block(self, number: int) -> None:
+    def zero_recent_limits(self, number: int) -> None:
         """Set the usage limit to zero in interval ``number`` and the few before it. This is a precaution
         against a lost ledger: the member may have voted on these intervals, but no longer knows the
         resulting limits.
         """
         self._limits.blocked = sorted({*self._limits.blocked, *range(number - KEPT + 1, number + 1)})
 
-    def begin(self, config: NetworkConfig, number: int) -> None:
+    def apply_config(self, config: NetworkConfig, number: int) -> None:
         """Apply the network configuration at the start of a decision. This can lower the member's fallback
         share (what it may use without a decision), but never raises it.
         """
@@ -80,10 +80,10 @@ class Account:
             # The member may have joined this decision before it restarted, and offered its old fallback share
             # for reallocation. In that case, lower the share only from the next decision on.
             first = number + 1 if number in self._limits.decided else number
-            self._limits.cap_fallback(first, config.fallback_of(self._ledger.member))
+            self._limits.cap_fallback(first, config.fallback_share_of(self._ledger.member))
         self._reschedule()
 
-    def recall(self, number: int) -> None:
+    def restore_recent_limits(self, number: int) -> None:
         """Restore the usage limits of this decision and the few before it from the ledger into the
         device's schedule. This matters if the clocks were set back, because past intervals then occur
         again.
@@ -101,24 +101,24 @@ class Account:
         if number > first and self.sender.acknowledged and change == self._stored_fallback:
             self.state.reserved = share
 
-    def raise_fallback(self, first: int) -> None:
+    def adopt_fallback_share(self, first: int) -> None:
         """Adopt the fallback share of the network file from decision number ``first`` on."""
-        share = self._config.fallback_of(self._ledger.member)
+        share = self._config.fallback_share_of(self._ledger.member)
         self._limits.set_fallback(first, share)
         self.state.reserved = maximum(self.state.reserved, share)
 
-    def limit_of(self, number: int) -> Vector:
+    def limit_in_interval(self, number: int) -> Vector:
         """Return the member's usage limit in any past or current interval."""
         entry = None if number in self._limits.decided else self._ledger.get(number)
-        return self._limits.limit_of(number) if entry is None else entry.limit
+        return self._limits.limit_in_interval(number) if entry is None else entry.limit
 
-    def prepare(self, decision: Decision, done: Done) -> None:
+    def store_proposed_limit(self, decision: Decision, done: Done) -> None:
         """Add a decision's usage limit to the device's schedule and store it, before the member votes."""
         self._limits.set_limit(decision.number, decision.limit)
         self._reschedule()
-        self.store(decision, done)
+        self.store_state(decision, done)
 
-    def conclude(self, decision: Decision, report: Callable[[Decision], object]) -> None:
+    def store_outcome(self, decision: Decision, report: Callable[[Decision], object]) -> None:
         """Store a decision's outcome, then add its usage limit to the device's schedule and call
         ``report``.
         """
@@ -139,13 +139,13 @@ class Account:
             self._reschedule()
             report(final)
 
-        self.store(final, finish)
+        self.store_state(final, finish)
 
-    def conclude_late(self, decision: Decision, report: Callable[[Decision], object]) -> None:
+    def store_late_outcome(self, decision: Decision, report: Callable[[Decision], object]) -> None:
         """Store and report a vote's outcome that the member learnt too late to change its usage limit."""
         if decision.number not in self._concluding:
             late = replace(decision, late=True)
-            self.store(late, lambda error: report(late) if error is None else None)
+            self.store_state(late, lambda error: report(late) if error is None else None)
 
     def store_input(self, update: InputUpdate, done: Done | None) -> None:
         """Apply an update of the private input and write it to the ledger. An update that arrives while
@@ -174,9 +174,9 @@ class Account:
             for callback in callbacks:
                 callback(error)
 
-        self.store(None, finish)
+        self.store_state(None, finish)
 
-    def store(self, decision: Decision | None, done: Done | None = None) -> None:
+    def store_state(self, decision: Decision | None, done: Done | None = None) -> None:
         """Write the member's state to the ledger, together with ``decision`` if one is given. Then call
         ``done`` with the error, or with None on success.
         """
@@ -195,4 +195,4 @@ class Account:
         self._submit(partial(self._ledger.write, decision, self.state.as_dict()), finish)
 
     def _reschedule(self) -> None:
-        self.sender.update(self._limits.build_steps(self._config.interval, self._config.guard))
+        self.sender.update(self._limits.build_schedule_steps(self._config.interval, self._config.guard))

@@ -72,7 +72,7 @@ class Ballot:
         clock: returns Unix time.
     Attributes:
         prepared: the unconfirmed decision that must be stored and scheduled before the vote.
-        paused: whether the protocol is waiting for ``release``.
+        paused: whether the protocol is waiting for ``proceed_to_vote``.
         veto: this member's reason to vote against the decision.
         voted: whether the member's vote may have been sent.
         outcome: the final decision, once the vote is complete.
@@ -100,7 +100,7 @@ class Ballot:
         self.paused = self.voted = self.has_room = False
         self._readings: deque[float] = deque(maxlen=_READINGS)
 
-    def release(self, veto: Veto | None) -> None:
+    def proceed_to_vote(self, veto: Veto | None) -> None:
         """Let the paused protocol proceed to the vote. The member votes in favour of the decision, unless
         ``veto`` is given.
         """
@@ -133,7 +133,7 @@ class Ballot:
             agent.agent,
             self._bid.terms,
             Terms(fallback),
-            Terms(maximum(fallback, config.fallback_of(agent.agent))),
+            Terms(maximum(fallback, config.fallback_share_of(agent.agent))),
             Terms((_hash_name(agent.agent),), (self._token, len(agent.absent), previous, -previous)),
         )
         # Measure clock skew with two readings: one from ``diameter`` rounds ago and one from now. Every
@@ -152,7 +152,7 @@ class Ballot:
         if renewal and highest == -negated_lowest and roll.members == renewal.members:
             proposal, method = renewal.proposal, "renewed"
         else:
-            proposal, method = (yield from self._bid.play(agent, roll)), "computed"
+            proposal, method = (yield from self._bid.run_protocol(agent, roll)), "computed"
         name = f"{self._blank.number}.{agent.epoch}.{tree.root}.{int(token):012x}"
         self.prepared = prepared = self._prepare(proposal, id=name, members=roll.members, method=method)
         self.paused = True
@@ -177,9 +177,9 @@ class Ballot:
             raise NoDecision(f"the members' network files disagree about fallback shares: {excess}")
 
     def _prepare(self, proposal: Proposal, **fields: Any) -> Decision:
-        if len(proposal.steps) != self._config.size or any(steps < 0 for steps in proposal.steps):
+        if len(proposal.steps) != self._config.resource_count or any(steps < 0 for steps in proposal.steps):
             raise AgentError(f"the mechanism returned an invalid share of {proposal.steps} steps")
-        share = tuple(map(self._config.amount_of, proposal.steps))
+        share = tuple(map(self._config.steps_to_amount, proposal.steps))
         return replace(
             self._blank,
             status="unconfirmed",
@@ -202,21 +202,21 @@ class Ballot:
         _, (terms, votes, clocks) = yield from _aggregate(
             member, proposal.terms, Terms(proposal.steps, tuple(self.veto is veto for veto in Veto)), clocks
         )
-        verdict = self._bid.judge(roll, terms)
+        verdict = self._bid.verify_outcome(roll, terms)
         faults = [veto.value for veto, cast in zip(Veto, votes.maxima, strict=True) if cast]
         skew = max(0.0, sum(clocks.maxima))
         figures = {**verdict.figures, "clock_skew": skew}
-        if config.size:
-            figures |= {"pool": roll.pool, "allocated": [config.amount_of(steps) for steps in votes.sums]}
+        if config.resource_count:
+            figures |= {"pool": roll.pool, "allocated": [config.steps_to_amount(steps) for steps in votes.sums]}
             if skew > config.guard / 2:
                 faults.append(
                     f"the members' clocks differ by at least {skew:.3g} s, over half the guard time"
                 )
-            if self._exceeds(votes.sums, roll.pool):
+            if self._exceeds_capacity(votes.sums, roll.pool):
                 faults.append("the shares exceed the sum of the participants' fallback shares")
         return [*faults, *verdict.faults], _as_stored(figures)
 
-    def _exceeds(self, steps: Vector, pool: Vector) -> bool:
+    def _exceeds_capacity(self, steps: Vector, pool: Vector) -> bool:
         return any(used > self._config.count_steps(amount) for used, amount in zip(steps, pool, strict=True))
 
 

@@ -39,14 +39,14 @@ class CatchUp:
 
     def find_answers(self, queries: Sequence[tuple[int, str]]) -> list[Decision]:
         """Return the queried decisions whose outcome this member knows."""
-        found = (self._find(number, name) for number, name in queries)
+        found = (self._find_decision(number, name) for number, name in queries)
         return [decision for decision in found if decision and decision.status != "unconfirmed"]
 
-    def resolve(self, outcome: Outcome, neighbour: str) -> Decision | None:
+    def apply_reported_outcome(self, outcome: Outcome, neighbour: str) -> Decision | None:
         """Apply a neighbour's report of a vote's outcome to the matching unconfirmed decision. Return that
         decision with its final status, or None if the ledger has no such decision.
         """
-        decision = self._find(outcome.number, outcome.id)
+        decision = self._find_decision(outcome.number, outcome.id)
         if decision is None or decision.status != "unconfirmed":
             return None
         if outcome.confirmed:
@@ -54,7 +54,7 @@ class CatchUp:
         reason = f"neighbour {neighbour} reports that the vote failed"
         return replace(decision, status="fallback", reason=reason, verdict=outcome.verdict)
 
-    def _find(self, number: int, name: str) -> Decision | None:
+    def _find_decision(self, number: int, name: str) -> Decision | None:
         # The number alone does not identify a decision, because each part of a partitioned network makes its
         # own decision under the same number. So compare the id too.
         decision = self._ledger.get(number)

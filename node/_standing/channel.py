@@ -73,7 +73,7 @@ class Channel:
         # Messages that arrived before their sender announced that it takes part in this decision.
         self._early: dict[str, deque[tuple[str, bytes]]] = defaultdict(lambda: deque(maxlen=2))
 
-    def begin(self, config: NetworkConfig, number: int, ballot: Ballot | None) -> None:
+    def start_decision(self, config: NetworkConfig, number: int, ballot: Ballot | None) -> None:
         """Start the protocol driver for a decision. If ``ballot`` is None, the member does not take part,
         and tells its neighbours not to wait for it.
         """
@@ -95,9 +95,9 @@ class Channel:
         self.driver.rejected = self.rejected
         self._dispatcher = Dispatcher(agent.voice, [self.driver])
         if ballot is None:
-            self.driver.quit()
+            self.driver.leave_permanently()
         else:
-            self.driver.hello()
+            self.driver.announce_ready()
         ahead, self._ahead = self._ahead, {}
         for sender, announcement in ahead.items():
             if sender in neighbours and announcement.number == number:
@@ -128,7 +128,7 @@ class Channel:
                 self.rejected["unannounced"] += 1
                 self._early[sender].append((topic, payload))
             elif not self._is_latecomer(sender):
-                self._drive(self._dispatcher.deliver, topic, payload)
+                self._call_driver(self._dispatcher.deliver, topic, payload)
         except Malformed as error:
             self.rejected[error.kind] += 1
         except wire.WireMismatch as error:
@@ -138,7 +138,7 @@ class Channel:
     def _receive_announcement(self, sender: str, announcement: wire.Announcement) -> None:
         lead = announcement.number - self._number
         if sender == self._member:
-            self._drive(self.driver.receive_status, sender, announcement.status)
+            self._call_driver(self.driver.receive_status, sender, announcement.status)
         elif lead == 1:
             self._ahead[sender] = announcement
         elif lead == -1:
@@ -150,7 +150,7 @@ class Channel:
             self._set_mismatch(sender, None)
             self._compatible.add(sender)
             if not self._is_latecomer(sender):
-                self._drive(self.driver.receive_status, sender, announcement.status)
+                self._call_driver(self.driver.receive_status, sender, announcement.status)
             for topic, payload in self._early.pop(sender, ()):
                 self.rejected["unannounced"] -= 1
                 self.deliver(topic, payload)
@@ -200,13 +200,13 @@ class Channel:
     def tick(self) -> None:
         """Run the driver's timers if they are due."""
         if (now := self._monotonic()) >= self.deadline:
-            self._drive(self.driver.tick, now)
+            self._call_driver(self.driver.tick, now)
 
     def resume(self) -> None:
-        """Resume the protocol, which pauses before the vote. Call ``Ballot.release`` first."""
-        self._drive(self.driver.keeper.advance)
+        """Resume the protocol, which pauses before the vote. Call ``Ballot.proceed_to_vote`` first."""
+        self._call_driver(self.driver.keeper.advance)
 
-    def _drive(self, action: Callable[..., None], *arguments: object) -> None:
+    def _call_driver(self, action: Callable[..., None], *arguments: object) -> None:
         """Call a method of the driver. If it raises ``AgentError``, the member leaves the current decision
         but keeps running.
         """
@@ -214,4 +214,4 @@ class Channel:
             action(*arguments)
         except AgentError as error:
             self.failure = str(error)
-            self.driver.quit()
+            self.driver.leave_permanently()

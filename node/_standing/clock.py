@@ -35,7 +35,7 @@ class IntervalClock:
         self._offset = 0.0
         self._visited: dict[int, float] = {}
 
-    def remaining(self, config: NetworkConfig) -> float:
+    def seconds_remaining(self, config: NetworkConfig) -> float:
         """Return the seconds until the current decision must be complete."""
         return -math.inf if self.number is None else self.number * config.interval - self.wall() + _MARGIN
 

@@ -103,15 +103,15 @@ class NetworkConfig:
             raise ValueError(f"fallback: {excess}")
 
     @property
-    def size(self) -> int:
+    def resource_count(self) -> int:
         """The number of resources that the members share."""
         return 0 if self.fallback is None else len(self.capacity)
 
-    def fallback_of(self, member: str) -> Vector:
+    def fallback_share_of(self, member: str) -> Vector:
         """Return a member's fallback share, the amount that it may use without a decision. The share is
         zero if the member has been removed.
         """
-        return tuple(map(float, (self.fallback or {}).get(member, (0.0,) * self.size)))
+        return tuple(map(float, (self.fallback or {}).get(member, (0.0,) * self.resource_count)))
 
     def describe_excess(self, total: Vector) -> str | None:
         """Return a message if this sum of fallback shares exceeds a capacity, and None otherwise."""
@@ -125,13 +125,13 @@ class NetworkConfig:
         """Return how many whole rounding units (``step``) fit into an amount."""
         return math.floor(amount / self.step * (1 + _ROUNDING))
 
-    def amount_of(self, steps: float) -> float:
+    def steps_to_amount(self, steps: float) -> float:
         """Convert a whole number of rounding units (``step``) to an amount. The product is computed in
         decimal arithmetic, so that it prints without floating-point noise.
         """
         return float(Decimal(str(self.step)) * int(steps))
 
-    def number_at(self, now: float) -> int:
+    def decision_number_at(self, now: float) -> int:
         """Return the number of the decision that is being made at this Unix time."""
         return math.floor(now / self.interval) + 1
 
@@ -141,5 +141,5 @@ class NetworkConfig:
         It omits members, edges and fallback shares, so that these can change at one member after another.
         """
         numbers = [float(value) for value in (self.interval, self.guard, self.step, *self.capacity)]
-        terms = json.dumps([self.rules, numbers, self.size, self.resources], sort_keys=True)
+        terms = json.dumps([self.rules, numbers, self.resource_count, self.resources], sort_keys=True)
         return hashlib.sha256(terms.encode()).hexdigest()[:12]

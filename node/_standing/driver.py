@@ -24,9 +24,9 @@ class _PausingSynchroniser(RoundSynchroniser):
 
     agent: DecisionDriver
 
-    def _all_accepted(self) -> bool:
+    def _validate_round_messages(self) -> bool:
         ballot = self.agent.ballot
-        return not (ballot and ballot.paused) and super()._all_accepted()
+        return not (ballot and ballot.paused) and super()._validate_round_messages()
 
     def buffered(self) -> list[Message]:
         """Return the messages received for the current round."""
@@ -51,19 +51,19 @@ class DecisionDriver(Agent):
         self.ballot = ballot
         super().__init__(config, ballot.run if ballot else _abstain, publish, clock, nonce)
 
-    def make_keeper(self) -> _PausingSynchroniser:
+    def create_synchroniser(self) -> _PausingSynchroniser:
         """Create a synchroniser that waits while the protocol is paused before the vote."""
         return _PausingSynchroniser(self)
 
-    def go_on_without(self, who: dict[str, str]) -> None:
+    def exclude_neighbours(self, who: dict[str, str]) -> None:
         """Continue without some neighbours. Keep the first-round messages of the remaining neighbours, so
         that they need not be retransmitted.
         """
-        early = [] if self.joined else self.keeper.buffered()
-        super().go_on_without(who)
+        early = [] if self.has_joined else self.keeper.buffered()
+        super().exclude_neighbours(who)
         for message in early:
             if message.src in self.peers and message.epoch == self.epoch:
-                self.keeper.take(message)
+                self.keeper.receive_message(message)
 
 
 def _abstain(config: AgentConfig, resume: object) -> Protocol:

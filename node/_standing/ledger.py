@@ -212,7 +212,7 @@ def _identify(config: NetworkConfig, member: str) -> dict[str, object]:
         "member": member,
         "interval": float(config.interval),
         "resources": list(config.resources),
-        "resource_count": config.size,
+        "resource_count": config.resource_count,
     }
 
 

@@ -53,7 +53,7 @@ class Limits:
             (share for first, share in reversed(self.fallbacks) if first <= number), self.fallbacks[0][1]
         )
 
-    def limit_of(self, number: int) -> Vector:
+    def limit_in_interval(self, number: int) -> Vector:
         """Return the member's usage limit in an interval."""
         limit = self.decided.get(number) or self.recalled.get(number) or self.fallback_at(number)
         return (0.0,) * len(limit) if number in self.blocked else limit
@@ -75,14 +75,14 @@ class Limits:
         """Lower the fallback share to at most ``share`` from interval ``first`` on."""
         self.set_fallback(first, minimum(share, self.fallback_at(first), self.fallbacks[-1][1]))
 
-    def build_steps(self, interval: float, guard: float) -> Steps:
+    def build_schedule_steps(self, interval: float, guard: float) -> Steps:
         """Return a schedule in which limits fall at the start of an interval and rise ``guard`` s later."""
         numbers = {*self.decided, *self.blocked, *self.recalled}
         numbers |= {number + 1 for number in numbers} | {first for first, _ in self.fallbacks[1:]}
         steps = [(0.0, self.fallbacks[0][1])]
         for number in sorted(numbers):
-            start, limit = float(number * interval), self.limit_of(number)
-            for step in ((start, minimum(self.limit_of(number - 1), limit)), (start + guard, limit)):
+            start, limit = float(number * interval), self.limit_in_interval(number)
+            for step in ((start, minimum(self.limit_in_interval(number - 1), limit)), (start + guard, limit)):
                 if step[0] <= 0:
                     steps[0] = (0.0, step[1])
                 elif step[1] != steps[-1][1]:

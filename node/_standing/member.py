@@ -143,7 +143,7 @@ class Member:
         if self._closed or self._clock.number is None:
             return float("inf") if self._closed else now
         due = min(
-            now + self._clock.remaining(self.config), self._channel.deadline, self._account.sender.deadline
+            now + self._clock.seconds_remaining(self.config), self._channel.deadline, self._account.sender.deadline
         )
         return max(now, min(due, self._participation.deadline) if self._participation else due)
 
@@ -155,16 +155,16 @@ class Member:
 
     def deliver(self, topic: str, payload: bytes) -> None:
         """Handle a message from the broker. Malformed messages are counted and dropped."""
-        self._handle(partial(self._channel.deliver, topic, payload))
+        self._process_event(partial(self._channel.deliver, topic, payload))
 
     def tick(self) -> None:
         """Run the timers that are due."""
-        self._handle(self._channel.tick)
+        self._process_event(self._channel.tick)
 
     def reconnected(self) -> None:
         """Send the schedule and the latest messages again, after a new connection to the broker."""
         self._account.sender.deadline = self._clock.monotonic()
-        self._handle(lambda: self._channel.driver.reconnected())
+        self._process_event(lambda: self._channel.driver.handle_reconnection())
 
     def acknowledge(self, schedule_id: str) -> None:
         """Record that the device has received the schedule with this id. An id other than that of the
@@ -177,7 +177,7 @@ class Member:
             else:
                 self._set_problem("device", None)
 
-        self._handle(record)
+        self._process_event(record)
 
     def set_input(self, update: Mapping[str, object], on_stored: Done | None = None) -> int:
         """Override keys of the member's private input, replacing any earlier update. Return the number of
@@ -191,13 +191,13 @@ class Member:
             InputError: if the update is invalid. The previous one then stays in force.
         """
         parsed = InputUpdate.parse(update)
-        first = self.config.number_at(self._clock.wall()) + 1
+        first = self.config.decision_number_at(self._clock.wall()) + 1
         pools = [
             self._pool,
             *(pool for config, pool in self._pending_terms if config.first_decision <= first),
         ]
         pools[-1].check_input(parsed.values)
-        self._handle(partial(self._account.store_input, parsed, on_stored))
+        self._process_event(partial(self._account.store_input, parsed, on_stored))
         return first
 
     def reload(self, config: NetworkConfig, pool: Pool | None = None) -> None:
@@ -223,18 +223,18 @@ class Member:
 
         def stop() -> None:
             self._closed = True
-            self._channel.driver.quit()
+            self._channel.driver.leave_permanently()
             if self._participation:
                 self._participation.abandon("the agent was stopped")
             self._account.close()
 
         if self._clock.number is None:
             self._closed = True
-        self._handle(stop)
+        self._process_event(stop)
 
     # Event handling
 
-    def _handle(self, event: Callable[[], object], *, after_close: bool = False) -> None:
+    def _process_event(self, event: Callable[[], object], *, after_close: bool = False) -> None:
         """Process an event and its consequences. If a callback causes another event meanwhile, that event
         is queued and processed afterwards.
         """
@@ -248,9 +248,9 @@ class Member:
             while self._events:
                 # Check the time before handling the event, so that the member never votes on a decision whose
                 # interval has already begun.
-                number = self.config.number_at(self._clock.wall())
+                number = self.config.decision_number_at(self._clock.wall())
                 if number != self._clock.number and not self._closed:
-                    self._begin(number)
+                    self._begin_decision(number)
                 self._events.popleft()()
                 if self._participation:
                     self._participation.advance()
@@ -264,16 +264,16 @@ class Member:
             self._set_problem("ledger", None if error is None else str(error))
             done(error)
 
-        self._submit(job, lambda error: self._handle(partial(finish, error), after_close=True))
+        self._submit(job, lambda error: self._process_event(partial(finish, error), after_close=True))
 
     def _send_schedule(self) -> None:
         sender, now = self._account.sender, self._clock.monotonic()
         if now >= sender.deadline:
             timeout = acknowledgement_timeout(self.config)
             sender.mark_sent(now, timeout)
-            if sender.waited(now) >= timeout:
+            if sender.seconds_unacknowledged(now) >= timeout:
                 self._set_problem("device", DEVICE_SILENT)
-            if self.config.size:
+            if self.config.resource_count:
                 self._on_schedule(sender.schedule)
 
     def _report(self, decision: Decision) -> None:
@@ -290,7 +290,7 @@ class Member:
 
     # Starting a decision
 
-    def _begin(self, number: int) -> None:
+    def _begin_decision(self, number: int) -> None:
         """Conclude the previous decision, and take part in this one if that is safe."""
         account, clock = self._account, self._clock
         if self._participation:
@@ -303,35 +303,35 @@ class Member:
         if irregularity and account.is_new and clock.began - clock.created < 3 * self.config.interval:
             # The clock may have been wrong when the ledger was created, so the usage limits may have been set
             # to zero for the wrong intervals. Set them to zero for the current ones too.
-            account.block(number)
-        account.begin(self.config, number)
-        self._participation = self._enter(number, irregularity)
-        self._channel.begin(self.config, number, self._participation.ballot if self._participation else None)
+            account.zero_recent_limits(number)
+        account.apply_config(self.config, number)
+        self._participation = self._try_join_decision(number, irregularity)
+        self._channel.start_decision(self.config, number, self._participation.ballot if self._participation else None)
         self._send_queries()
 
-    def _enter(self, number: int, irregularity: str | None) -> Participation | None:
+    def _try_join_decision(self, number: int, irregularity: str | None) -> Participation | None:
         """Return the member's participation in a decision, or record why it stays out and return None."""
         config, account, limits = self.config, self._account, self._account.state.limits
         try:
             existing = self.ledger.get(number)
-            account.recall(number)
+            account.restore_recent_limits(number)
         except LedgerError as error:
             self._set_problem("ledger", str(error))
             return None
         if self._clock.repeated or (existing and existing.id is not None):
             if not irregularity:
                 self._set_problem("clock", "the clock was set back; intervals are not decided a second time")
-            account.store(None)
+            account.store_state(None)
             return None
         self._set_problem("clock", None)
         start, fallback = float(number * config.interval), limits.fallback_at(number)
-        waiting = number >= config.first_decision and fallback != config.fallback_of(self.name)
+        waiting = number >= config.first_decision and fallback != config.fallback_share_of(self.name)
         self._set_problem("fallback", _RAISE_PENDING if waiting else None)
         update = account.state.update if account.state.update.applies_at(start) else InputUpdate()
         blank = Decision(
-            number, start, "fallback", limit=limits.limit_of(number), fallback=fallback, tag=update.tag
+            number, start, "fallback", limit=limits.limit_in_interval(number), fallback=fallback, tag=update.tag
         )
-        if not (reason := self._find_obstacle(number) or irregularity):
+        if not (reason := self._why_cannot_vote(number) or irregularity):
             try:
                 return self._participate(blank, update)
             except (NoDecision, InputError) as error:
@@ -339,10 +339,10 @@ class Member:
             # A bug in a utility function must not stop the member from sending schedules to its device.
             except Exception as error:
                 reason = f"the input could not be evaluated: {type(error).__name__}: {error}{locate(error)}"
-        account.conclude(replace(blank, reason=reason), self._report)
+        account.store_outcome(replace(blank, reason=reason), self._report)
         return None
 
-    def _find_obstacle(self, number: int) -> str | None:
+    def _why_cannot_vote(self, number: int) -> str | None:
         """Return the reason why the member cannot vote on this decision, or None if it can. If it cannot,
         the other members decide without it.
         """
@@ -350,9 +350,9 @@ class Member:
             return "this member has been removed from the network file"
         if number < self.config.first_decision:
             return f"the network file applies from decision {self.config.first_decision}"
-        if self.config.size and number in self._account.state.limits.blocked:
+        if self.config.resource_count and number in self._account.state.limits.blocked:
             return "the ledger is new, so the limit is 0 until any earlier vote has expired"
-        return self.problems.get("ledger") or self.problems.get("device") or self._backoff.reason
+        return self.problems.get("ledger") or self.problems.get("device") or self._backoff.reason_to_skip
 
     def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
         account, clock = self._account, self._clock
@@ -365,8 +365,8 @@ class Member:
             )
             checked, blank = self._pool.check_input({}), replace(blank, tag=None)
         secret, token = self._random_bytes(32), int.from_bytes(self._random_bytes(6))
-        occasion = Occasion(blank.number, blank.fallback, secret, account.state.memory, account.limit_of)
-        bid = self._pool.prepare(checked, occasion)
+        occasion = Occasion(blank.number, blank.fallback, secret, account.state.memory, account.limit_in_interval)
+        bid = self._pool.create_mechanism_run(checked, occasion)
         if bid.memory is not None:
             account.state.memory = bid.memory
         renewal = self._participation.ballot.renewal if self._participation else None
@@ -387,7 +387,7 @@ class Member:
         queries, outcomes = wire.unpack_catch_up(payload)
         try:
             answers = self._catch_up.find_answers(queries)
-            resolved = [self._catch_up.resolve(outcome, neighbour) for outcome in outcomes]
+            resolved = [self._catch_up.apply_reported_outcome(outcome, neighbour) for outcome in outcomes]
         except LedgerError as error:
             return self._set_problem("ledger", str(error))
         if answers:
@@ -395,6 +395,6 @@ class Member:
         current = self._participation
         for decision in filter(None, resolved):
             if current is None or current.decision.number != decision.number:
-                self._account.conclude_late(decision, self._report)
+                self._account.store_late_outcome(decision, self._report)
             elif current.ballot.voted and current.decision.id == decision.id and not current.concluded:
                 current.conclude(decision)

@@ -57,7 +57,7 @@ class VetoBackoff:
             self._next_pause = 0
 
     @property
-    def reason(self) -> str | None:
+    def reason_to_skip(self) -> str | None:
         """Why the member must stay out of the next decision, or None."""
         return (
             f"this member's {self._cause} was repeatedly too late for the vote" if self._remaining else None
@@ -110,9 +110,9 @@ class Participation:
             self._vote_when_ready()
         if ballot.outcome is not None:
             if ballot.outcome.status == "confirmed" and ballot.has_room:
-                self._account.raise_fallback(ballot.outcome.number + 1)
+                self._account.adopt_fallback_share(ballot.outcome.number + 1)
             self.conclude(ballot.outcome)
-        elif channel.failure is not None and not self._in_doubt:
+        elif channel.failure is not None and not self._may_be_confirmed_elsewhere:
             self.abandon()
         elif channel.failure is not None and not self._queried:
             self._queried = True
@@ -124,9 +124,9 @@ class Participation:
         # Stop waiting for the device and the ledger early enough for a veto to reach the other members in
         # this interval. They can use their whole fallback shares only once they know that the decision has
         # failed.
-        timeout = min(acknowledgement_timeout(self._config), 0.75 * self._clock.remaining(self._config))
+        timeout = min(acknowledgement_timeout(self._config), 0.75 * self._clock.seconds_remaining(self._config))
         self._veto_at = self._clock.monotonic() + timeout
-        self._account.prepare(decision, partial(self._note_write, decision))
+        self._account.store_proposed_limit(decision, partial(self._note_write, decision))
 
     def _note_write(self, decision: Decision, error: BaseException | None) -> None:
         # Ignore an outdated write. A write becomes outdated if the participants change while it is in
@@ -136,15 +136,15 @@ class Participation:
 
     def _vote_when_ready(self) -> None:
         if self._stored and self._account.sender.acknowledged:
-            self.ballot.release(None)
+            self.ballot.proceed_to_vote(None)
         elif self._write_error is not None or self._clock.monotonic() >= self._veto_at:
-            self.ballot.release(Veto.DEVICE if self._stored else Veto.LEDGER)
+            self.ballot.proceed_to_vote(Veto.DEVICE if self._stored else Veto.LEDGER)
         else:
             return
         self._channel.resume()
 
     @property
-    def _in_doubt(self) -> bool:
+    def _may_be_confirmed_elsewhere(self) -> bool:
         """Whether another participant may have confirmed the decision."""
         return self.ballot.voted and self.ballot.veto is None
 
@@ -154,7 +154,7 @@ class Participation:
         """
         if not self.concluded:
             decision = replace(self.decision, reason=reason or self._channel.explain_failure())
-            self.conclude(decision if self._in_doubt else replace(decision, status="fallback"))
+            self.conclude(decision if self._may_be_confirmed_elsewhere else replace(decision, status="fallback"))
 
     def conclude(self, decision: Decision) -> None:
         """Record and report the decision."""
@@ -165,6 +165,6 @@ class Participation:
         elif self.ballot.veto is Veto.LEDGER:
             decision = replace(decision, reason=str(self._write_error or "writing the ledger took too long"))
         seconds = round(self._clock.monotonic() - self._clock.began, 6)
-        self._account.conclude(
-            replace(decision, rounds=driver.conversation.words, seconds=seconds), self._report
+        self._account.store_outcome(
+            replace(decision, rounds=driver.conversation.rounds_sent, seconds=seconds), self._report
         )

@@ -120,7 +120,7 @@ class Bid(ABC):
     Attributes:
         terms: its contribution to the roll call.
         fingerprint: a private summary of everything that its proposal depends on. If the participants and all
-            their fingerprints are those of the last confirmed decision, they may skip ``play`` and vote on
+            their fingerprints are those of the last confirmed decision, they may skip ``run_protocol`` and vote on
             the same proposals again. None means that the mechanism must run.
         memory: JSON data to store with the decision, whatever its status, or None.
     """
@@ -130,7 +130,7 @@ class Bid(ABC):
     memory: Mapping[str, Any] | None = None
 
     @abstractmethod
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         """Run the mechanism. All participants return in the same round.
 
         It is called again if the participants change during the interval.
@@ -143,7 +143,7 @@ class Bid(ABC):
         """
 
     @abstractmethod
-    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
         """Check the mechanism's outcome. ``totals`` holds the sums and maxima of the numbers that the
         participants contributed in ``Proposal.terms``.
         """
@@ -157,7 +157,7 @@ class Pool(ABC):
     @abstractmethod
     def check_input(self, update: Mapping[str, Any]) -> Mapping[str, Any]:
         """Apply ``update`` to the member's base input, validate the result, and return it in the form that
-        ``prepare`` expects.
+        ``create_mechanism_run`` expects.
 
         The update is untrusted: it never causes an import or a file read. It excludes ``tag`` and
         ``expires``, which the member handles.
@@ -167,7 +167,7 @@ class Pool(ABC):
         """
 
     @abstractmethod
-    def prepare(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, checked: Mapping[str, object], occasion: Occasion) -> Bid:
         """Return the object (a ``Bid``) that runs the mechanism for one decision. ``checked`` is the
         member's input, as returned by ``check_input``.
 

@@ -91,7 +91,7 @@ class ScheduleSender:
             self._issue(self.schedule.steps, revision + 1)
         return "stale-acknowledgement"
 
-    def waited(self, now: float) -> float:
+    def seconds_unacknowledged(self, now: float) -> float:
         """Return the seconds for which an acknowledgement has been outstanding."""
         return max(0.0, now - self._waiting_since)
 
@@ -103,4 +103,4 @@ class ScheduleSender:
             self.deadline = math.inf
         else:
             self._waiting_since = min(self._waiting_since, now)
-            self.deadline = now + (timeout if self.waited(now) >= timeout else timeout / _RETRIES)
+            self.deadline = now + (timeout if self.seconds_unacknowledged(now) >= timeout else timeout / _RETRIES)

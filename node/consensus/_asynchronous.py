@@ -36,18 +36,18 @@ class AsynchronousAverage:
         self._values = np.array(config.private["value"], dtype=np.float64)
         self._stalled: str | None = None
 
-    def plan(self) -> AsynchronousPlan[Setup]:
+    def build_plan(self) -> AsynchronousPlan[Setup]:
         """Return the three protocols of an asynchronous averaging run: set-up, averaging and stopping. The
         function ``free_run`` executes them.
         """
-        return AsynchronousPlan(self._set_up, self._stop, newest, self._mix, self._result, tuple, tuple)
+        return AsynchronousPlan(self._set_up, self._run_stopping_rule, newest, self._run_averaging, self._build_result, tuple, tuple)
 
     def _set_up(self) -> Protocol:
         routes = yield from survey(self._config.agent)
         bounds = yield from flood_range(self._config, self._values, routes.diameter)
         return len(routes.agents), routes.diameter, bounds
 
-    def _mix(self, setup: Setup, resume: Any) -> Protocol:
+    def _run_averaging(self, setup: Setup, resume: Any) -> Protocol:
         config = self._config
         scale, schedule = Scale(config, self._values, setup[2]), Schedule(config)
         mixer = RunningSums(scale.mass) if self._primitive == "ratio" else FlowUpdating(scale.mass)
@@ -55,10 +55,10 @@ class AsynchronousAverage:
         mixer.links = dict(links)
         while True:
             snapshot = (tick, values, mixer.mass, tuple(mixer.links.items()))
-            if (estimate := scale.estimate(mixer.mass)) is not None:
-                values = scale.restore(estimate)
+            if (estimate := scale.scaled_estimate(mixer.mass)) is not None:
+                values = scale.to_input_units(estimate)
             heard = yield Say(
-                to=mixer.send(schedule.targets(tick), tick),
+                to=mixer.send(schedule.recipients_in_round(tick), tick),
                 kind=f"{self._primitive}-arrays",
                 accepts_told=mixer.accepts,
                 report=(estimate,),
@@ -71,7 +71,7 @@ class AsynchronousAverage:
             # Drop invalid messages. Messages that arrived before averaging began have not been validated yet.
             mixer.receive({j: body for j, body in heard.direct.items() if mixer.accepts(body)})
 
-    def _stop(self, setup: Setup, resume: Any) -> Protocol:
+    def _run_stopping_rule(self, setup: Setup, resume: Any) -> Protocol:
         """Decide when asynchronous averaging stops, based on how far apart the agents' estimates are.
 
         In each window of several rounds, the agents flood the minimum and maximum of all estimates sampled
@@ -94,10 +94,10 @@ class AsynchronousAverage:
             sample = enclose(heard.report[0]) if heard.report else None
             step, samples = step + 1, merge(samples, [sample])
             if step % length == 0:
-                test.decide(bounds)
+                test.check_convergence(bounds)
                 bounds, samples = samples, sample
 
-    def _result(self, setup: Setup, value: Any, stopped: int | None, ticks: int) -> ConsensusAgentResult:
+    def _build_result(self, setup: Setup, value: Any, stopped: int | None, ticks: int) -> ConsensusAgentResult:
         converged = stopped is not None and not self._stalled
         return ConsensusAgentResult(
             self._primitive,

@@ -65,7 +65,7 @@ class EdgeMonitor:
         """Return the state as plain values."""
         return self.tick, self.view, tuple(self.probes.items()), tuple(self._seen.items())
 
-    def used(self) -> tuple[AgentId, ...]:
+    def usable_neighbours(self) -> tuple[AgentId, ...]:
         """Return the neighbours whose edges to this agent are not currently bypassed."""
         return tuple(j for j in self._neighbours if self._edge(j) not in self.view[1])
 
@@ -78,7 +78,7 @@ class EdgeMonitor:
     ) -> None:
         """Process one tick's messages, and adopt or propose a new set of bypassed edges if needed."""
         self.tick += 1
-        me, used, (number, edges), views = self._me, self.used(), self.view, [self.view]
+        me, used, (number, edges), views = self._me, self.usable_neighbours(), self.view, [self.view]
         for j, (tick, view, probes, _, _) in messages.items():
             if tick != self._seen[j][0]:
                 self._seen[j] = (tick, self.tick)
@@ -141,7 +141,7 @@ def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig
 
     state, result = resume and resume[:-1], None
     while result is None:
-        view, used = monitor.view, monitor.used()
+        view, used = monitor.view, monitor.usable_neighbours()
         protocol = start(replace(config, hears=used, heard_by=used), state)
         say, state = next(protocol), None
         while result is None and view == monitor.view:

@@ -53,7 +53,7 @@ class Trace(NamedTuple):
     path: float = 0.0
     size: float = 0.0
 
-    def extend(self, position: Position) -> Trace:
+    def with_sample(self, position: Position) -> Trace:
         """Return the trace extended by a new sample of the agent's iterate. An empty ``position`` means that
         the agent has no iterate, and leaves the trace unchanged.
         """
@@ -62,7 +62,7 @@ class Trace(NamedTuple):
         path = self.path + math.dist(self.last or position, position)
         return Trace(self.start or position, position, path, max(self.size, *map(abs, position)))
 
-    def summarise(self) -> tuple[float, ...]:
+    def summarise_movement(self) -> tuple[float, ...]:
         """Return the distance that the iterate travelled, its net displacement and its largest magnitude.
 
         A displacement of less than half the distance is reported as 0, because the iterate did not move in a
@@ -114,19 +114,19 @@ class Progress:
         self._round, self._start, self._end = schedule
 
     @property
-    def sampling(self) -> bool:
+    def is_sampling_round(self) -> bool:
         """Whether the agents sample their iterates in this round."""
         return self._round % ((self._end - self._start) // SAMPLES) == 0
 
     @property
-    def deciding(self) -> bool:
+    def is_decision_round(self) -> bool:
         """Whether this is the round in which the agents check the last observation interval for progress.
 
         By this round, that interval's statistics have reached all agents.
         """
         return self._round + 1 == self._start + self._hops
 
-    def advance(self) -> bool:
+    def count_round(self) -> bool:
         """Count a round, and return whether it was the last one of an observation interval."""
         self._round += 1
         if self._round < self._end:
@@ -134,7 +134,7 @@ class Progress:
         self._start, self._end = self._end, 2 * self._end
         return True
 
-    def decide(self, path: float, drift: float, size: float) -> None:
+    def check_progress(self, path: float, drift: float, size: float) -> None:
         """Decide whether the iteration is still making progress, and set ``stalled`` after several checks
         without progress.
         The arguments describe the iterates in the last observation interval: distance travelled, net
@@ -167,7 +167,7 @@ class ProgressMonitor:
     current iterate in ``position``.
 
     Args:
-        enabled: if false, ``watch`` leaves the stopping rule as it is.
+        enabled: if false, ``add_stall_detection`` leaves the stopping rule as it is.
         proved: see ``Progress``.
     """
 
@@ -176,11 +176,11 @@ class ProgressMonitor:
         self.position: Position = ()
         self.progress = Progress(1, proved=proved)  # a placeholder until the graph's diameter is known
 
-    def watch(self, rule: Factory, diameter: int, resume: object = None) -> Protocol:
+    def add_stall_detection(self, rule: Factory, diameter: int, resume: object = None) -> Protocol:
         """Wrap a stopping rule so that the agents also stop when their iteration has stalled."""
-        return self._watch(rule, diameter, resume) if self._enabled else rule(resume)
+        return self._run_monitored_rule(rule, diameter, resume) if self._enabled else rule(resume)
 
-    def _watch(self, rule: Factory, diameter: int, resume: Any) -> Protocol:
+    def _run_monitored_rule(self, rule: Factory, diameter: int, resume: Any) -> Protocol:
         progress = self.progress = Progress(diameter, proved=self._proved)
         trace, state = Trace(), None
         maxima: tuple[float, ...] = ()
@@ -203,10 +203,10 @@ class ProgressMonitor:
                     {j: body[0] for j, body in heard.said.items()}, {}, heard.gone, report=heard.report
                 )
             say = stopping.send(heard)
-            if maxima and progress.deciding and say.report is None:
-                progress.decide(*maxima)
+            if maxima and progress.is_decision_round and say.report is None:
+                progress.check_progress(*maxima)
                 maxima = ()
-            if progress.sampling:
-                trace = trace.extend(self.position)
-            if progress.advance():
-                maxima, trace = trace.summarise(), trace.restart()
+            if progress.is_sampling_round:
+                trace = trace.with_sample(self.position)
+            if progress.count_round():
+                maxima, trace = trace.summarise_movement(), trace.restart()

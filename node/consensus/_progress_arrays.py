@@ -48,33 +48,33 @@ class MonitoredRule:
         """Return whether a message is well-formed for the current round."""
         return (self._extended if self._maxima else self._plain)(body, src)
 
-    def word(self, k: int) -> object:
+    def message_of(self, k: int) -> object:
         """Return the message that the group's k-th agent sends to help decide when to stop. During a check
         for stalls, it also reports how far the agents' iterates have moved.
         """
-        word = self._rule.word(k)
+        word = self._rule.message_of(k)
         return (word, tuple(float(column[k]) for column in self._maxima)) if self._maxima else word
 
-    def hear(self, reports: Any, said: Mapping[AgentId, Any], round_: int) -> bool:
+    def process_round(self, reports: Any, said: Mapping[AgentId, Any], round_: int) -> bool:
         """Process one round of messages. Return whether all agents stop, because they have converged or
         stalled.
         """
         edges, progress = self._edges, self._progress
         if self._maxima:
             self._maxima = [
-                edges.max(edges.heard(own, [said[j][1][n] for j in edges.outside]), own)
+                edges.max(edges.gather_sender_values(own, [said[j][1][n] for j in edges.outside]), own)
                 for n, own in enumerate(self._maxima)
             ]
             said = {j: body[0] for j, body in said.items()}
-        converged = self._rule.hear(reports, said, round_)
+        converged = self._rule.process_round(reports, said, round_)
         if converged or not self._enabled:
             return converged
-        if self._maxima and progress.deciding:
-            progress.decide(*(float(column.max()) for column in self._maxima))
+        if self._maxima and progress.is_decision_round:
+            progress.check_progress(*(float(column.max()) for column in self._maxima))
             self._maxima = []
-        if progress.sampling:
-            self._traces = [trace.extend(self._position(k)) for k, trace in enumerate(self._traces)]
-        if progress.advance():
-            self._maxima = list(np.array([trace.summarise() for trace in self._traces]).T)
+        if progress.is_sampling_round:
+            self._traces = [trace.with_sample(self._position(k)) for k, trace in enumerate(self._traces)]
+        if progress.count_round():
+            self._maxima = list(np.array([trace.summarise_movement() for trace in self._traces]).T)
             self._traces = [trace.restart() for trace in self._traces]
         return progress.stalled is not None

@@ -2,7 +2,7 @@
 group of agents (a block) holds the whole network.
 
 The election takes the same rounds and gives the same tree as the per-agent protocol. No message leaves such a
-block, so the messages omit the aggregates. ``Tree.sum_behind`` computes them afterwards, bit for bit.
+block, so the messages omit the aggregates. ``Tree.sum_beyond_edges`` computes them afterwards, bit for bit.
 """
 
 from __future__ import annotations
@@ -42,24 +42,24 @@ class Tree(Segments):
         self.parent, self.neighbour, self.downward = parent, edges.speaker[kept], downward[kept]
         self._deepest_first = np.argsort(-hops)[:-1]
         heights, self.diameter = [0] * edges.count, 0
-        for child, above in self._climb():
+        for child, above in self._edges_bottom_up():
             self.diameter = max(self.diameter, heights[above] + heights[child] + 1)
             heights[above] = max(heights[above], heights[child] + 1)
         self.depth = heights[0]
 
-    def sum_behind(self, values: Vector) -> Vector:
+    def sum_beyond_edges(self, values: Vector) -> Vector:
         """Return, for each edge, the correctly rounded sum of the values of all agents beyond that edge."""
         # Make the sums exact by writing all values as integers over a common power-of-two denominator. Only
         # the final division rounds, and Python rounds the quotient of two integers correctly.
         ratios = list(map(float.as_integer_ratio, values.tolist()))
         unit = max(denominator for _, denominator in ratios)
         sums = [numerator * (unit // denominator) for numerator, denominator in ratios]
-        for child, above in self._climb():
+        for child, above in self._edges_bottom_up():
             sums[above] += sums[child]
         inside, outside = np.array([s / unit for s in sums]), np.array([(sums[0] - s) / unit for s in sums])
         return np.where(self.downward, inside[self.neighbour], outside[self.owner])
 
-    def _climb(self) -> zip[tuple[int, int]]:
+    def _edges_bottom_up(self) -> zip[tuple[int, int]]:
         """Return all pairs of child and parent, with each agent after all of its children."""
         return zip(self._deepest_first.tolist(), self.parent[self._deepest_first].tolist(), strict=True)
 

@@ -1,6 +1,6 @@
 """Compute sums and maxima over a spanning tree whose agents all run in one process.
 
-The messages and results are those of ``run_wave``, bit for bit. Agents that only wait in a round cost almost
+The messages and results are those of ``aggregate``, bit for bit. Agents that only wait in a round cost almost
 nothing, so the time does not grow with the depth of the tree.
 """
 
@@ -30,7 +30,7 @@ class WholeTree:
             self._levels[position.hops].append(agent)
         self._idle = dict.fromkeys(positions, Say(kind=_KIND))
 
-    def run_wave(
+    def aggregate(
         self, waves: Mapping[AgentId, Wave], records: Mapping[AgentId, Mapping[str, float]]
     ) -> Generator[BlockMessages, object, Reply]:
         """Yield the messages of each round of one aggregation, and return the root's reply.

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 class Averages(abc.ABC):
     """The averaging state of a group of n agents, held in arrays.
 
-    In each round, ``prepare`` computes the outgoing messages, ``word`` returns them, and ``hear`` processes
+    In each round, ``prepare_messages`` computes the outgoing messages, ``message_of`` returns them, and ``process_round`` processes
     the incoming ones.
 
     Args:
@@ -62,21 +62,21 @@ class Averages(abc.ABC):
         self._residual = lambda: values
 
     @property
-    def report(self) -> Vector:
+    def reported_estimates(self) -> Vector:
         """Each agent's estimate of the mean, for the convergence test. A non-finite entry means that the
         agent has no valid estimate.
         """
         return self.estimate
 
-    def prepare(self) -> None:
+    def prepare_messages(self) -> None:
         """Compute the messages of the next round."""
         return
 
     @abc.abstractmethod
-    def word(self, k: int) -> object:
+    def message_of(self, k: int) -> object:
         """Return the message that the group's k-th agent broadcasts."""
 
-    def told(self, k: int) -> dict[AgentId, float]:
+    def direct_messages_of(self, k: int) -> dict[AgentId, float]:
         """Return the direct messages that the group's k-th agent sends, keyed by recipient."""
         return {}
 
@@ -85,7 +85,7 @@ class Averages(abc.ABC):
         """Return whether a message from an agent outside this vectorised group is well-formed."""
 
     @abc.abstractmethod
-    def hear(self, said: Sequence[Any], told: Told) -> None:
+    def process_round(self, said: Sequence[Any], told: Told) -> None:
         """Process one round's messages.
 
         Args:
@@ -113,21 +113,21 @@ class Ratios(Averages):
         self._stands: Flags | None = None  # which agents have a valid estimate; None if all have
 
     @property
-    def report(self) -> Vector:
+    def reported_estimates(self) -> Vector:
         return self.estimate if self._stands is None else np.where(self._stands, self.estimate, VETO)
 
-    def prepare(self) -> None:
+    def prepare_messages(self) -> None:
         self._parts /= self._divisors
         self._offered += self._mass
 
-    def word(self, k: int) -> tuple[float, float]:
+    def message_of(self, k: int) -> tuple[float, float]:
         pair = complex(self._offered[k])
         return pair.real, pair.imag
 
     def accepts(self, body: object, src: AgentId) -> bool:
         return body is not None and ratio.accepts(body, src)
 
-    def hear(self, said: Sequence[Any], told: Told) -> None:
+    def process_round(self, said: Sequence[Any], told: Told) -> None:
         edges = self.edges
         offered = np.append(self._offered, [complex(*word) for word in said]) if said else self._offered
         read = offered.take(edges.speaker)
@@ -179,22 +179,22 @@ class Metropolis(Averages):
         self._squared, self._before, self._omega = metropolis.square_of(rho), x, 1.0
         self._weights: tuple[Vector, Vector] | None = None  # self-weights and edge weights
 
-    def word(self, k: int) -> int | float:
+    def message_of(self, k: int) -> int | float:
         return int(self.edges.sizes[k]) if self._weights is None else float(self.estimate[k])
 
     def accepts(self, body: object, src: AgentId) -> bool:
         return metropolis.is_degree(body, src) if self._weights is None else plausible(body)
 
-    def hear(self, said: Sequence[Any], told: Told) -> None:
+    def process_round(self, said: Sequence[Any], told: Told) -> None:
         edges, now = self.edges, self.estimate
         if self._weights is None:
             degrees = edges.sizes.astype(np.float64)
-            weights = 1.0 / (1.0 + np.maximum(degrees[edges.owner], edges.heard(degrees, said)))
+            weights = 1.0 / (1.0 + np.maximum(degrees[edges.owner], edges.gather_sender_values(degrees, said)))
             self.kind, self._weights = "metropolis", (1.0 - edges.sum(weights), weights)
             return
-        (own, weights), others = self._weights, edges.heard(now, said)
+        (own, weights), others = self._weights, edges.gather_sender_values(now, said)
         self.residual = edges.max(np.abs(others - now[edges.owner]))
-        self.estimate = edges.added(weights * others, own * now)
+        self.estimate = edges.sum_left_to_right(weights * others, own * now)
         if self._squared is not None:
             self.estimate, self._before = self._omega * (self.estimate - self._before) + self._before, now
             self._omega = metropolis.next_omega(self._omega, self._squared, self.rounds)
@@ -215,7 +215,7 @@ class Flows(Averages):
         self._back = np.array([number.get((j, i), e) for (i, j), e in number.items()], dtype=np.intp)
         self._crossing = {pair: e for pair, e in number.items() if pair[1] not in edges.members}
 
-    def prepare(self) -> None:
+    def prepare_messages(self) -> None:
         if not self.rounds:
             return
         edges = self.edges
@@ -224,19 +224,19 @@ class Flows(Averages):
         self._flows = self._flows + self._average[edges.owner] - self._theirs
         self.private = True
 
-    def word(self, k: int) -> tuple[int, float]:
+    def message_of(self, k: int) -> tuple[int, float]:
         return self.rounds, float(self._average[k])
 
-    def told(self, k: int) -> dict[AgentId, float]:
+    def direct_messages_of(self, k: int) -> dict[AgentId, float]:
         own = self.edges.slices[k]
         return {j: f for (_, j), f in zip(self.edges.pairs[own], self._flows[own].tolist(), strict=True)}
 
     def accepts(self, body: object, src: AgentId) -> bool:
         return flow.accepts(body, src)
 
-    def hear(self, said: Sequence[Any], told: Told) -> None:
+    def process_round(self, said: Sequence[Any], told: Told) -> None:
         edges = self.edges
-        self._theirs = edges.heard(self._average, [average for _, average in said])
+        self._theirs = edges.gather_sender_values(self._average, [average for _, average in said])
         if self.private:
             flows = -self._flows[self._back]
             for pair, e in self._crossing.items():

@@ -45,12 +45,12 @@ def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
     round_ = 0
     while not all_or_none(complete & (round_ >= 2 * largest + 2), round_):
         round_ += 1
-        says = MemberMessages(edges.members, partial(_say, roll, roll.begin(), fresh, largest))
+        says = MemberMessages(edges.members, partial(_say, roll, roll.begin_round(), fresh, largest))
         outside = yield BlockMessages("survey", says, shared=True, _measure=dict)
         said, theirs = list(fresh), []
         for j in edges.outside:
             ids, (bits, eccentricity) = outside[j].body
-            said.append(roll.read(j, ids, bits))
+            said.append(roll.translate_bitmask(j, ids, bits))
             theirs.append(eccentricity)
         fresh = []
         for k, near in enumerate(hears):
@@ -60,7 +60,7 @@ def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
                     now |= said[speaker]
             known[k] = now
             fresh.append(0 if now is before else now ^ before)
-        largest = edges.max(edges.heard(largest, theirs), largest)
+        largest = edges.max(edges.gather_sender_values(largest, theirs), largest)
         completed = np.array([not found for found in fresh]) & ~complete
         largest[completed] = np.maximum(largest[completed], round_ - 1)
         complete |= completed
@@ -93,7 +93,7 @@ class _Roll:
         self._checked: tuple[Any, ...] = ()
         self._translated: dict[int, tuple[Sequence[AgentId], Indices]] = {}
 
-    def begin(self) -> tuple[AgentId, ...]:
+    def begin_round(self) -> tuple[AgentId, ...]:
         """Begin a round, and return the known agent ids in the order of their bit positions."""
         self._translated.clear()
         return tuple(self._number)
@@ -109,7 +109,7 @@ class _Roll:
             case _:
                 return False
 
-    def read(self, src: AgentId, ids: Sequence[AgentId], bits: bytes) -> int:
+    def translate_bitmask(self, src: AgentId, ids: Sequence[AgentId], bits: bytes) -> int:
         """Translate a bitmask over the sender's list ``ids`` into a bitmask over the local list of
         agent ids.
         """

@@ -121,7 +121,7 @@ class _Search:
                 if not branches:
                     return None, False
                 branches -= 1
-                grown = self._grown(*open_.pop())
+                grown = self._add_required_agents(*open_.pop())
                 if grown is None:
                     continue
                 inside, without, pick = grown
@@ -130,14 +130,14 @@ class _Search:
                     continue
                 if pick < 0:
                     return (inside, second), True
-                fewer = self._barred(without, 1 << pick)
+                fewer = self._bar_agents(without, 1 << pick)
                 if not fewer & inside:
                     open_.append((inside, fewer))
                 open_.append((inside | 1 << pick, without))
-            barred = self._barred(barred, 1 << k)
+            barred = self._bar_agents(barred, 1 << k)
         return None, True
 
-    def _grown(self, inside: int, barred: int) -> tuple[int, int, int] | None:
+    def _add_required_agents(self, inside: int, barred: int) -> tuple[int, int, int] | None:
         """Grow the set ``inside`` by the agents that it must include in order to become closed. A set is
         closed if each member has fewer than ``r`` in-neighbours outside it.
 
@@ -172,7 +172,7 @@ class _Search:
             return inside, barred, max(members(free), key=lambda j: ((near[j] & inside).bit_count(), -j))
         return None
 
-    def _barred(self, barred: int, new: int) -> int:
+    def _bar_agents(self, barred: int, new: int) -> int:
         """Bar the agents in ``new`` from the closed set that the search is building, and return all barred
         agents. An agent with ``r`` or more barred in-neighbours cannot be in that set, so it is barred too.
         """

@@ -35,7 +35,7 @@ class TreeCounters:
         index.update((j, len(trees) + k) for k, j in enumerate(outside))
 
         places = list(trees.values())
-        self._connect(
+        self._init_from_structure(
             np.array([index[i if tree.parent is None else tree.parent] for i, tree in trees.items()]),
             np.array([index[j] for tree in places for j in tree.children], dtype=np.intp),
             np.array([len(tree.children) for tree in places], dtype=np.intp),
@@ -43,14 +43,14 @@ class TreeCounters:
         )
 
     @classmethod
-    def _of_tree(cls, tree: Tree) -> TreeCounters:
+    def _from_tree(cls, tree: Tree) -> TreeCounters:
         """Create the convergence counters for a vectorised group that holds all agents of ``tree``."""
         self = cls.__new__(cls)
         self._outside = ()
-        self._connect(tree.parent, tree.neighbour[tree.downward], tree.where(tree.downward).sizes, tree.depth)
+        self._init_from_structure(tree.parent, tree.neighbour[tree.downward], tree.filter_items(tree.downward).sizes, tree.depth)
         return self
 
-    def _connect(self, parents: Indices, children: Indices, sizes: Indices, depth: int) -> None:
+    def _init_from_structure(self, parents: Indices, children: Indices, sizes: Indices, depth: int) -> None:
         """Initialise the convergence counters from the tree's structure. ``parents`` and ``sizes`` give
         each agent's parent and number of children, and ``children`` concatenates all agents' children.
         """
@@ -61,13 +61,13 @@ class TreeCounters:
         self._count = np.zeros(len(parents), dtype=np.int64)
         self._stop = np.full(len(parents), NEVER, dtype=np.int64)
 
-    def word(self, k: int) -> tuple[int, int]:
+    def message_of(self, k: int) -> tuple[int, int]:
         """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
         are to stop.
         """
         return int(self._count[k]), int(self._stop[k])
 
-    def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+    def process_round(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
         """Process one round's messages.
 
         Args:
@@ -101,15 +101,15 @@ class Counters:
         self._count = np.zeros(edges.count, dtype=np.int64)
         self._stop = np.full(edges.count, NEVER, dtype=np.int64)
 
-    def word(self, k: int) -> tuple[int, int]:
+    def message_of(self, k: int) -> tuple[int, int]:
         """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
         are to stop.
         """
         return int(self._count[k]), int(self._stop[k])
 
-    def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+    def process_round(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
         """Process one round's messages, and return whether all agents of the group stop after it. The
-        arguments are as for ``TreeCounters.hear``.
+        arguments are as for ``TreeCounters.process_round``.
         """
         edges = self._edges
         theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
@@ -131,14 +131,14 @@ class Windows:
         self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
         self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
 
-    def word(self, k: int) -> tuple[float, ...]:
+    def message_of(self, k: int) -> tuple[float, ...]:
         """Return the k-th agent's message: the largest and smallest estimate that it has seen. The message is
         empty if some agent had no estimate.
         """
         high = float(self._high[k])
         return () if high == np.inf else (high, float(self._low[k]))
 
-    def hear(self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int) -> bool:
+    def process_round(self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int) -> bool:
         """Process one round's messages and the agents' current estimates. Return whether all agents of the
         group stop after this round.
         """

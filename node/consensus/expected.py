@@ -51,7 +51,7 @@ class ConsensusProblem:
         self.minimum: Numbers = tuple(map(min, columns))
         self.maximum: Numbers = tuple(map(max, columns))
 
-    def expected(self, primitive: str, diameter: int | None = None) -> Numbers:
+    def exact_result(self, primitive: str, diameter: int | None = None) -> Numbers:
         """Return the exact result that the named consensus algorithm should reach. For trimmed averaging,
         return the mean that it approximates.
 
@@ -71,7 +71,7 @@ class ConsensusProblem:
                 return (float(diameter),)
         raise ValueError(f"unknown primitive {primitive!r}")
 
-    def error(self, primitive: str, value: Sequence[float], diameter: int | None = None) -> float:
+    def max_error(self, primitive: str, value: Sequence[float], diameter: int | None = None) -> float:
         """Return the largest absolute difference between an agent's result and the exact one, over all
         coordinates. Return infinity if the agent has no result.
 
@@ -82,5 +82,5 @@ class ConsensusProblem:
             return math.inf
         if primitive == "trimmed":
             return max(0.0, self.minimum[0] - value[0], value[0] - self.maximum[0])
-        expected = self.expected(primitive, diameter)
+        expected = self.exact_result(primitive, diameter)
         return max(abs(a - b) for a, b in zip(value, expected, strict=True))

@@ -146,8 +146,8 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
             bounds = yield from agree_on_bounds(part, diameter)
             averaging = _Averaging(part)
             averaged = yield from together(
-                lambda resume: averaging.average(agents, diameter, bounds, resume),
-                lambda resume: averaging.stop(diameter, bounds, resume),
+                lambda resume: averaging.run_averaging(agents, diameter, bounds, resume),
+                lambda resume: averaging.create_stopping_rule(diameter, bounds, resume),
             )
     return agreed(primitive, averaged, agents, diameter)
 
@@ -161,7 +161,7 @@ class _Averaging:
         self._part = part
         self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
 
-    def average(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
+    def run_averaging(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
         """Run the averaging protocol, and pass each estimate to the stall detector. If ``bounds`` gives the
         range of all agents' inputs, first subtract its midpoint from this agent's input.
         """
@@ -181,10 +181,10 @@ class _Averaging:
         stalled = self._monitor.progress.stalled
         return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
 
-    def stop(self, diameter: int, bounds: Bounds, resume: object) -> Protocol:
+    def create_stopping_rule(self, diameter: int, bounds: Bounds, resume: object) -> Protocol:
         """Return the stopping rule, extended by stall detection."""
         part = centre(self._part, bounds)
-        return self._monitor.watch(lambda state: stopping_rule(part, diameter, state), diameter, resume)
+        return self._monitor.add_stall_detection(lambda state: stopping_rule(part, diameter, state), diameter, resume)
 
 
 def recording(

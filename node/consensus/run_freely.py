@@ -62,7 +62,7 @@ def _start(part: AgentConfig, resume: Any) -> Protocol:
     """
     primitive, values = primitive_of(part)
     if applies(part.rules, part.private):
-        return free_run(AsynchronousAverage(part).plan(), part, resume)
+        return free_run(AsynchronousAverage(part).build_plan(), part, resume)
 
     def surveyed() -> Protocol:
         routes = yield from survey(part.agent)
@@ -93,9 +93,9 @@ def _start(part: AgentConfig, resume: Any) -> Protocol:
         windowed = part.contract["stopping"].get("rule", "windows") == "windows"
         plan = AsynchronousPlan(
             set_up=surveyed,
-            rule=lambda size, state: averaging.stop(size[1], size[2:], state),
+            rule=lambda size, state: averaging.create_stopping_rule(size[1], size[2:], state),
             fold=newest if windowed else throughout,
-            work=lambda size, state: averaging.average(size[0], size[1], size[2:], state),
+            work=lambda size, state: averaging.run_averaging(size[0], size[1], size[2:], state),
             result=lambda size, averaged, stopped, ticks: agreed(
                 primitive, averaged, size[0], size[1], stopped
             ),

@@ -91,7 +91,7 @@ def sealed(
     own = _bound(me, value, secret, context)
     seals = Records()
     yield from _flood(me, own.record, seals, rounds, "sealing")
-    return (yield from own.opened(seals, agents, rounds, accepts))
+    return (yield from own.reveal_and_verify(seals, agents, rounds, accepts))
 
 
 def surveyed(
@@ -111,7 +111,7 @@ def surveyed(
     routes: Routes = yield from together(
         lambda _: survey(me), lambda _: _spread(me, own.record, seals, "sealing")
     )
-    return routes, own.opened(seals, routes.agents, routes.diameter, accepts)
+    return routes, own.reveal_and_verify(seals, routes.agents, routes.diameter, accepts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +128,7 @@ class _CommittedAgent:
         """The hash that commits this agent to its value, wrapped in a tuple for flooding."""
         return (seal(self.me, self.context, self.nonce, self.value),)
 
-    def opened(
+    def reveal_and_verify(
         self,
         seals: Records,
         agents: Sequence[AgentId],

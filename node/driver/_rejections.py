@@ -37,7 +37,7 @@ class RejectionLog:
         if self._series.pop(sender, None):
             self.stall = None
 
-    def count_blocking(self, sender: AgentId, now: float) -> None:
+    def count_blocking_rejection(self, sender: AgentId, now: float) -> None:
         """Count the rejection of a message that the agent needs in order to proceed. Mark the agent as
         stalled if such rejections persist.
         """

@@ -97,7 +97,7 @@ class Agent:
         crowd: the number of agents in this process.
         ask: subscribes to topics again, so that the broker resends their retained messages.
     Attributes:
-        state: ``joining``, then ``playing``, then ``lingering`` while a neighbour may still need the last
+        state: ``joining``, then ``is_running``, then ``lingering`` while a neighbour may still need the last
             message, then ``gone``.
         incarnation: the current incarnation number.
         conversation: the running protocol instance, with its round, messages and result.
@@ -144,7 +144,7 @@ class Agent:
         self._part, self._factory, self._publish = part, factory, publish
         self._snapshot_every = snapshot_every
         self.memory = Memory(self.id, store)
-        self.incarnation, left = self.memory.begin(incarnation, forgotten)
+        self.incarnation, left = self.memory.load_and_start_incarnation(incarnation, forgotten)
         # Note whether this agent lost its state in a restart. If so, it can rejoin only by making its
         # neighbours start the computation over.
         self.amnesic = self.forgot = self.incarnation > 0 and left is None
@@ -156,49 +156,49 @@ class Agent:
         digest = status.sealed(part.digest(), part.seal)
         self.announcer = Presence(self, publish, digest, nonce)
         self.membership = Membership(self, digest, ask)
-        self.keeper: Synchroniser = self.make_keeper()
+        self.keeper: Synchroniser = self.create_synchroniser()
         try:
             if left is not None:
                 self.telemetry.restore(left.telemetry, left.round)
-            self.conversation = self._converse(left.epoch if left is not None else 0, left)
+            self.conversation = self._create_protocol_instance(left.epoch if left is not None else 0, left)
             if left is not None:
-                self.keeper.replay(left)
+                self.keeper.replay_log(left)
             for measured in self.conversation.remade:
-                self.telemetry.add(*measured)
+                self.telemetry.add_round(*measured)
             self.conversation.remade.clear()
         except Malformed:
             # The stored state has a valid checksum but cannot be decoded, so another program wrote it. Treat
             # it as lost.
             self.amnesic = self.forgot = True
-            self._start_afresh(0)
+            self._reset_protocol(0)
 
-    def make_keeper(self) -> Synchroniser:
+    def create_synchroniser(self) -> Synchroniser:
         """Create the synchroniser that decides when the protocol advances: after each complete round of
         messages, or on a timer in asynchronous mode.
         """
         return RoundSynchroniser(self) if self._part.tick is None else TickSynchroniser(self, self._part.tick)
 
-    def _converse(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
+    def _create_protocol_instance(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
         """Create an instance of the agent's protocol that runs with all neighbours that have not been
         excluded.
         """
-        links = self._relink()
-        factory = partial(self._factory, replace(self.neighbours.part, epoch=epoch))
-        return ProtocolInstance(self.id, links, factory, epoch, left, free=self.free)
+        links = self._update_link_topics()
+        factory = partial(self._factory, replace(self.neighbours.current_config, epoch=epoch))
+        return ProtocolInstance(self.id, links, factory, epoch, left, free=self.is_asynchronous)
 
-    def _relink(self) -> LinkTopics:
+    def _update_link_topics(self) -> LinkTopics:
         """Update the lists of active neighbours and return the topics for sending to them."""
         neighbours = self.neighbours
         self.hears, self.peers = neighbours.hears, neighbours.peers
         exclusive = bool(neighbours.absent)
-        return LinkTopics(neighbours.part, self.incarnation, self._since, exclusive=exclusive)
+        return LinkTopics(neighbours.current_config, self.incarnation, self._since, exclusive=exclusive)
 
-    def _start_afresh(self, epoch: int) -> None:
+    def _reset_protocol(self, epoch: int) -> None:
         """Reset the protocol to its initial state, to begin the computation numbered ``epoch``."""
         self._since = 0
-        self.neighbours.renew(self.clock())
-        self.conversation = self._converse(epoch)
-        self.keeper.clear()
+        self.neighbours.prepare_restart(self.clock())
+        self.conversation = self._create_protocol_instance(epoch)
+        self.keeper.clear_buffered_messages()
 
     # Current state
 
@@ -220,32 +220,32 @@ class Agent:
         return self.conversation.result
 
     @property
-    def free(self) -> bool:
+    def is_asynchronous(self) -> bool:
         """Whether the agent runs asynchronously instead of in rounds."""
         return self._part.free
 
     @property
-    def playing(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the protocol is running."""
         return self.state is PLAYING
 
     @property
-    def joined(self) -> bool:
+    def has_joined(self) -> bool:
         """Whether the agent is past its start-up phase (``joining``), in which it announces itself to its
         neighbours.
         """
         return self.state is not JOINING
 
-    def suspects(self) -> dict[AgentId, str]:
+    def suspected_neighbours(self) -> dict[AgentId, str]:
         """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
-        return self.neighbours.suspects()
+        return self.neighbours.suspected_neighbours()
 
     def waiting_for(self) -> Sequence[AgentId]:
         """Return the neighbours that this agent is waiting for. It waits for their first status while
         joining, for their messages while running, and for their acknowledgements once it has finished.
         """
         if self.state is PLAYING:
-            return tuple(self.keeper.awaited())
+            return tuple(self.keeper.awaited_neighbours())
         known = self.neighbours
         there = {JOINING: known.greeted, LINGERING: known.done, GONE: known.lives.keys()}[self.state]
         return known.waiting_for(there)
@@ -262,59 +262,59 @@ class Agent:
             wanted[topics.say(self.run, j)] = j
         return wanted
 
-    def hello(self) -> None:
+    def announce_ready(self) -> None:
         """Announce to the neighbours that this agent is ready to receive.
 
         Call this only after all subscriptions are acknowledged, because neighbours may send immediately.
         """
-        self.neighbours.hello(self.clock())
-        self.announcer.tell()
+        self.neighbours.start_grace_period(self.clock())
+        self.announcer.publish_status()
 
-    def reconnected(self) -> None:
+    def handle_reconnection(self) -> None:
         """Announce the agent on a new connection, and retransmit messages that may have been lost."""
-        self.hello()
+        self.announce_ready()
         if self.quitted:
             return
-        self.telemetry.again()
-        self.keeper.resume(self.clock())
+        self.telemetry.mark_for_retransmission()
+        self.keeper.resend_after_interruption(self.clock())
 
-    def live_with(self, names: frozenset[AgentId]) -> None:
+    def trust_local_agents(self, names: frozenset[AgentId]) -> None:
         """Tell the failure detector not to suspect the agents in ``names`` when they are silent. These
         agents run in this process, and no faults are injected on the links to them.
         """
         now = self.clock()
-        self.neighbours.liveness.live_with(names, now)
-        self.announcer.spoken(now)
+        self.neighbours.liveness.trust_local_agents(names, now)
+        self.announcer.postpone_heartbeat(now)
 
-    def quit(self) -> None:
+    def leave_permanently(self) -> None:
         """Leave the run permanently. Unfinished neighbours continue without this agent."""
         self.quitted = True
         self.conversation.close()
         self.state = GONE
-        self.announcer.tell()
+        self.announcer.publish_status()
 
-    def rise(self, above: int) -> None:
+    def raise_incarnation(self, above: int) -> None:
         """Increase this process's incarnation (restart) number so that it exceeds ``above``. If several
         processes claim to run the same agent, neighbours accept only the one with the highest number.
         """
         # The incarnation (restart) number must fit in a message header, so cap it. If two processes run this
         # agent and both reach the cap, neighbours accept both.
         self.incarnation = min(above + 1, COUNT_LIMIT - 1)
-        self.memory.live(self.incarnation)
+        self.memory.save_incarnation(self.incarnation)
         if self.state is JOINING:
             # Another process has been running this agent, and the messages that it sent are unknown here.
             # Recover as if the agent had lost its state.
             self.amnesic = self.forgot = True
             self.telemetry = Telemetry(self.run, self.id, self.incarnation, self._part.record_every)
-            self._start_afresh(0)
+            self._reset_protocol(0)
         else:
             self._since = self.round
-            self.conversation.renew(self._relink())
-        self.hello()
+            self.conversation.update_message_headers(self._update_link_topics())
+        self.announce_ready()
 
     # Incoming messages
 
-    def reject(self, kind: str) -> None:
+    def count_dropped_message(self, kind: str) -> None:
         """Count a message that was dropped."""
         self.rejected[kind] += 1
 
@@ -332,17 +332,17 @@ class Agent:
         try:
             heard = status.read(payload)
         except Malformed as error:
-            return self.reject(error.kind)
-        if heard.seal != self._part.seal:
+            return self.count_dropped_message(error.kind)
+        if heard.launch_id != self._part.seal:
             # The broker has retained this status from an earlier run that had the same run id.
-            return self.reject("foreign-run")
+            return self.count_dropped_message("foreign-run")
         if src == self.id:
-            if self.announcer.echo(heard):
+            if self.announcer.handle_own_status(heard):
                 self.start_when_ready()
         elif src in self.neighbours.lives:
-            self.membership.heard(src, heard)
+            self.membership.handle_status(src, heard)
         else:
-            self.reject("stranger")
+            self.count_dropped_message("stranger")
 
     def receive(self, message: Message) -> None:
         """Handle a decoded message, in any state. The caller has checked its topic, run and sender.
@@ -356,85 +356,85 @@ class Agent:
             return
         life = known.lives.get(src)
         if life is None:
-            return self.reject("stranger")
+            return self.count_dropped_message("stranger")
         epoch = self.conversation.epoch
-        if message.epoch != epoch and self.far(message.epoch):
-            return self.reject("far-epoch")
+        if message.epoch != epoch and self.is_epoch_too_far_ahead(message.epoch):
+            return self.count_dropped_message("far-epoch")
         if message.incarnation != life:
-            if self.free and message.incarnation > life and src not in known.greeted:
+            if self.is_asynchronous and message.incarnation > life and src not in known.greeted:
                 # The neighbour has restarted, but the status message that announced this was lost. Mark the
                 # neighbour as possibly failed, which makes this agent request its status.
-                known.liveness.will(src, self.clock())
-            return self.reject("stale-incarnation" if message.incarnation < life else "unannounced-life")
-        known.liveness.heard(src, self.clock())
+                known.liveness.record_last_will(src, self.clock())
+            return self.count_dropped_message("stale-incarnation" if message.incarnation < life else "unannounced-life")
+        known.liveness.record_message(src, self.clock())
         if src in known.absent:
             # The excluded neighbour is alive and still sends to this agent, so readmit it.
-            return self.membership.admit(src, message.epoch)
+            return self.membership.readmit_neighbour(src, message.epoch)
         if message.epoch != epoch:
             if message.epoch < epoch:
-                return self.reject("stale-epoch")
-            known.speaks(src, message.epoch)
+                return self.count_dropped_message("stale-epoch")
+            known.record_participation(src, message.epoch)
             if self.amnesic:
                 # Do not join the computation that the neighbour has restarted. This agent has lost its state,
                 # and is about to make all agents start over anyway.
-                return self.reject("stale-epoch")
-            if not self.may_restart(src):
+                return self.count_dropped_message("stale-epoch")
+            if not self.admit_restart_request(src):
                 return None
             self.enter_epoch(message.epoch)
-        self.keeper.take(message)
+        self.keeper.receive_message(message)
 
-    def asked(self, newest: Message) -> None:
+    def handle_retransmit_request(self, newest: Message) -> None:
         """Handle a neighbour's retransmission request. ``newest`` is the latest message in the request."""
         src, known = newest.src, self.neighbours
         if newest.epoch == self.epoch and src in known.lives and src not in known.absent and not self.quitted:
-            self.keeper.asked(newest)
+            self.keeper.handle_retransmit_request(newest)
 
     # Membership changes
 
-    def go_on_without(self, who: dict[AgentId, str]) -> None:
+    def exclude_neighbours(self, who: dict[AgentId, str]) -> None:
         """Exclude neighbours from the computation, restarting it if necessary."""
-        self.neighbours.drop(who, self.clock())
+        self.neighbours.exclude(who, self.clock())
         if self.state is JOINING and self.conversation.saying is None:
             # No message has been sent yet, so the protocol can be replaced without making the neighbours
             # restart.
             self.conversation.close()
-            self.conversation = self._converse(self.epoch)
+            self.conversation = self._create_protocol_instance(self.epoch)
             # Discard all received messages, because some may come from excluded neighbours. The other
             # neighbours will retransmit theirs.
-            self.keeper.clear()
+            self.keeper.clear_buffered_messages()
             # Save which neighbours are excluded, since the agent must know them if it restarts.
             if not self.amnesic:
-                self._remember_afresh()
+                self._reset_recovery_data()
             self.start_when_ready()
-        elif self.free and self.conversation.saying is not None and self.conversation.saying.survives:
-            self.forget({})
-            self.keeper.lose(tuple(sorted(who)))
+        elif self.is_asynchronous and self.conversation.saying is not None and self.conversation.saying.survives:
+            self.disconnect_neighbours({})
+            self.keeper.drop_neighbours(tuple(sorted(who)))
         else:
             self.open_epoch()
 
-    def forget(self, who: dict[AgentId, str]) -> None:
+    def disconnect_neighbours(self, who: dict[AgentId, str]) -> None:
         """Stop exchanging messages with these neighbours, without restarting the computation."""
         if who:
-            self.neighbours.drop(who, self.clock())
-        self.conversation.relink(self._relink())
+            self.neighbours.exclude(who, self.clock())
+        self.conversation.switch_neighbours(self._update_link_topics())
 
     # Restarting the computation (each attempt is an epoch)
 
-    def far(self, epoch: int) -> bool:
+    def is_epoch_too_far_ahead(self, epoch: int) -> bool:
         """Return whether a received epoch number is too far ahead of this agent's to be accepted. Epoch
         numbers count the restarts of the computation.
         """
         return epoch > self.epoch + FAR
 
-    def may_restart(self, src: AgentId) -> bool:
+    def admit_restart_request(self, src: AgentId) -> bool:
         """Return whether this neighbour may make the agent restart the computation. Such restarts are
         rate-limited, and this call counts as an attempt.
 
         Refusing is safe, because an honest neighbour repeats its message.
         """
-        if self.restarts.allows(src, self.clock()):
+        if self.restarts.admit_restart(src, self.clock()):
             return True
-        self.reject("epoch-storm")
+        self.count_dropped_message("epoch-storm")
         return False
 
     def open_epoch(self) -> None:
@@ -444,19 +444,19 @@ class Agent:
     def enter_epoch(self, epoch: int) -> None:
         """Abandon the current computation and restart from the inputs in a newer epoch."""
         self.conversation.close()
-        self._start_afresh(epoch)
-        self.telemetry.begin(epoch)
-        self._remember_afresh()
+        self._reset_protocol(epoch)
+        self.telemetry.begin_stream(epoch)
+        self._reset_recovery_data()
         if self.state is not JOINING:
             self.state = PLAYING
-            self._begin()
-            self.hello()
+            self._start_protocol()
+            self.announce_ready()
             self.keeper.advance()  # an agent without active neighbours advances immediately
 
-    def _remember_afresh(self) -> None:
+    def _reset_recovery_data(self) -> None:
         """Replace the agent's saved recovery data with the initial state of the current computation."""
         absent = tuple(self.neighbours.absent)
-        self.memory.reset(StoredState(self.epoch, telemetry=self.telemetry.state(), absent=absent))
+        self.memory.replace_saved_state(StoredState(self.epoch, telemetry=self.telemetry.serialise(), absent=absent))
 
     # Running the protocol
 
@@ -471,7 +471,7 @@ class Agent:
         # does not wait, since they may have left. An agent that lost its state must wait: it will restart the
         # computation, and needs an attempt number (epoch) that no neighbour has used.
         if (
-            not self.neighbours.complete
+            not self.neighbours.all_announced
             and (self.keeper.barrier or self.amnesic)
             and not self.conversation.finished
         ):
@@ -480,52 +480,52 @@ class Agent:
             self.amnesic = False
             self.open_epoch()
         self.state = PLAYING
-        self.announcer.tell()
+        self.announcer.publish_status()
         if self.conversation.saying is None:
-            self._begin()
+            self._start_protocol()
         else:  # the protocol was restored from saved state after a restart
-            self.keeper.resume(self.clock())
+            self.keeper.resend_after_interruption(self.clock())
             if self.conversation.finished:
                 self.finish()
         self.keeper.advance()
 
-    def _begin(self) -> None:
+    def _start_protocol(self) -> None:
         """Start the protocol and send its first message."""
-        if self.conversation.hear(None):
-            self.speak()
+        if self.conversation.step(None):
+            self.publish_current_message()
         else:
             self.finish()
 
-    def speak(self) -> None:
+    def publish_current_message(self) -> None:
         """Publish the message that the protocol has just yielded."""
         now, conversation, traffic = self.clock(), self.conversation, self.traffic
-        self.keeper.said(now)
+        self.keeper.record_message_sent(now)
         if conversation.round and self.first_round_at is None:
             self.first_round_at = now
-        self.announcer.spoken(now)
+        self.announcer.postpone_heartbeat(now)
         for topic, payload in conversation.kept[-1]:
             self._publish(topic, payload)
             traffic.sent_bytes += len(payload)
         traffic.sent += len(conversation.kept[-1])
-        if (measured := conversation.measured) is not None:
-            self.telemetry.add(*measured)
+        if (measured := conversation.current_measurements) is not None:
+            self.telemetry.add_round(*measured)
 
-    def repeat(self, messages: Outgoing) -> None:
+    def retransmit(self, messages: Outgoing) -> None:
         """Retransmit messages."""
         for topic, payload in messages:
             self._publish(topic, payload)
         self.traffic.resent += len(messages)
 
-    def keep_snapshot(self) -> None:
+    def save_snapshot_if_due(self) -> None:
         """Save a snapshot of the protocol for crash recovery, replacing the earlier snapshot and message log.
         Do nothing if no snapshot is due or the protocol offers none.
         """
         saved = self.conversation.snapshot(self._snapshot_every)
         if saved is not None:
-            saved.telemetry = self.telemetry.state()
+            saved.telemetry = self.telemetry.serialise()
             saved.absent = tuple(self.neighbours.absent)
-            self.keeper.remember(saved)
-            self.memory.reset(saved)
+            self.keeper.add_state_to_snapshot(saved)
+            self.memory.replace_saved_state(saved)
 
     def finish(self) -> None:
         """Mark the protocol as finished. The agent stays in the state ``lingering``, so that neighbours
@@ -533,12 +533,12 @@ class Agent:
         """
         self.state = LINGERING
         # Do not wait for acknowledgements on edges that the protocol stopped using because they went silent.
-        if self.free and "bypass" in self._part.rules:
+        if self.is_asynchronous and "bypass" in self._part.rules:
             edges = getattr(self.conversation.result, "bypassed", ())
             self.neighbours.done.update(j for j in self.peers if tuple(sorted((self.id, j))) in edges)
         # Announce that this agent has finished, which also acknowledges the neighbours' last messages.
-        self.announcer.tell()
-        self.keeper.finished(self.clock())
+        self.announcer.publish_status()
+        self.keeper.record_protocol_finished(self.clock())
         self.leave_when_acknowledged()
 
     def leave_when_acknowledged(self) -> None:
@@ -548,7 +548,7 @@ class Agent:
 
     def _leave(self) -> None:
         self.state = GONE
-        self.announcer.tell()
+        self.announcer.publish_status()
 
     # Timers
 
@@ -556,35 +556,35 @@ class Agent:
     def deadline(self) -> float:
         """The clock time at which ``tick`` is next due, unless a round completes first."""
         if self.state is GONE:
-            return self.announcer.due if self.still_calling else math.inf
+            return self.announcer.due if self.sends_heartbeats_when_done else math.inf
         return min(self.keeper.deadline, self.membership.look_at, self.announcer.due)
 
     @property
-    def eager(self) -> bool:
+    def needs_precise_timer(self) -> bool:
         """Whether a retransmission timer is running. If so, ``tick`` must be called at ``deadline`` with
         millisecond precision.
         """
-        return self.keeper.eager and self.state is not GONE
+        return self.keeper.needs_precise_timer and self.state is not GONE
 
     @property
-    def still_calling(self) -> bool:
+    def sends_heartbeats_when_done(self) -> bool:
         """Whether this agent still sends heartbeats although it has finished. It does so while a missing
         neighbour may return.
         """
-        return self.state is GONE and not self.quitted and self.neighbours.incomplete
+        return self.state is GONE and not self.quitted and self.neighbours.may_still_restart
 
     def tick(self, now: float) -> None:
         """Run the timers that are due: failure detection, heartbeats and the synchroniser."""
         if self.state is GONE:
-            if self.still_calling and now >= self.announcer.due:
-                self.announcer.beat(now)
+            if self.sends_heartbeats_when_done and now >= self.announcer.due:
+                self.announcer.publish_heartbeat(now)
             return
-        wanted = now >= self.membership.look_at and self.membership.look(now)
-        self.announcer.tick(now, wanted=wanted)
+        wanted = now >= self.membership.look_at and self.membership.check_silent_neighbours(now)
+        self.announcer.publish_heartbeat_if_due(now, wanted=wanted)
         if self.state is LINGERING:
-            silence = self.neighbours.liveness.silence(self.waiting_for(), now)
+            silence = self.neighbours.liveness.seconds_of_silence(self.waiting_for(), now)
             if silence > LINGER * self.pace:
-                self.keeper.again()  # retransmit once more before leaving
+                self.keeper.retransmit_needed_messages()  # retransmit once more before leaving
                 return self._leave()
         if now >= self.keeper.deadline:
             self.keeper.tick(now)

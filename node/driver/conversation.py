@@ -53,11 +53,11 @@ class LinkTopics:
         self._say = topics.say(part.run, part.agent)
         self._prefix = codec.Prefix(part.voice, part.agent, incarnation, since)
 
-    def private(self, j: AgentId) -> str:
+    def direct_topic(self, j: AgentId) -> str:
         """Return the topic for direct messages to neighbour j."""
         return self._to[j]
 
-    def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
+    def encode_outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
         """Encode the agent's messages for one round as (topic, payload) pairs. Normally all out-neighbours
         share one broadcast. Each neighbour gets its own payload instead if the agent sends a direct
         message to an out-neighbour, or has excluded a neighbour from the computation.
@@ -126,7 +126,7 @@ class ProtocolInstance:
             self._restore(left)
 
     @property
-    def measured(self) -> tuple[int, Mapping[str, float]] | None:
+    def current_measurements(self) -> tuple[int, Mapping[str, float]] | None:
         """The measurements that the protocol attached to its current message, as (round measured, values).
         None if it attached none.
         """
@@ -135,28 +135,28 @@ class ProtocolInstance:
         return max(self.round - 1, 0), self.saying.record
 
     @property
-    def words(self) -> int:
+    def rounds_sent(self) -> int:
         """The number of rounds in which the protocol has sent a message."""
         return 0 if self.saying is None else self.round + 1
 
     @property
-    def kind(self) -> str:
+    def message_kind(self) -> str:
         """The name of the protocol or phase that sent the current message; empty before the first message."""
         return self.saying.kind if self.saying is not None else ""
 
-    def relink(self, links: LinkTopics) -> None:
+    def switch_neighbours(self, links: LinkTopics) -> None:
         """Switch to a different set of neighbours."""
         self._links, self._told_by = links, links.peers if self._keeps == 1 else links.hears
 
-    def renew(self, links: LinkTopics) -> None:
+    def update_message_headers(self, links: LinkTopics) -> None:
         """Update the headers of the messages kept for retransmission. Call this when the agent's incarnation
         (restart) number changes. ``links`` supplies the new header.
         """
-        self.relink(links)
+        self.switch_neighbours(links)
         said = [(self._previous, self.round - 1), (self.saying, self.round)][-self._keeps :]
-        self.kept = [links.outgoing(say, self.epoch, round_) for say, round_ in said if say is not None]
+        self.kept = [links.encode_outgoing(say, self.epoch, round_) for say, round_ in said if say is not None]
 
-    def hear(self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...] = ()) -> bool:
+    def step(self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...] = ()) -> bool:
         """Advance the protocol by one step.
 
         Args:
@@ -191,18 +191,18 @@ class ProtocolInstance:
             self.stranded, self.finished = f"agent {self._agent}: {few}", True
             return False
         except Exception as error:
-            raise self._failed(error, said) from error
+            raise self._wrap_protocol_error(error, said) from error
         try:
-            outgoing = self._links.outgoing(say, self.epoch, self.round)
+            outgoing = self._links.encode_outgoing(say, self.epoch, self.round)
         except (TypeError, ValueError) as error:
-            raise self._failed(error, said) from error
+            raise self._wrap_protocol_error(error, said) from error
         self._previous, self.saying = self.saying, say
         self.kept = [self.kept[-1], outgoing] if self.kept and self._keeps > 1 else [outgoing]
         return True
 
-    def replay(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:
+    def replay_step(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:
         """Advance the protocol by one step, using messages that the agent logged before it restarted."""
-        if self.hear(messages, gone):
+        if self.step(messages, gone):
             self._remake()
         self.replayed += 1
 
@@ -227,14 +227,14 @@ class ProtocolInstance:
             self.rejections.clear(src)
         return reason is None
 
-    def _failed(self, error: Exception, said: Mapping[AgentId, Message] | None = None) -> AgentError:
+    def _wrap_protocol_error(self, error: Exception, said: Mapping[AgentId, Message] | None = None) -> AgentError:
         """Wrap a protocol's error in an AgentError that names the agent and the round.
 
         The text also names neighbours whose huge numbers or long messages may have caused the error.
         """
         if isinstance(error, AgentError):
             return error
-        text = f"agent {self._agent}, round {self.round} ({self.kind}): {type(error).__name__}: {error}"
+        text = f"agent {self._agent}, round {self.round} ({self.message_kind}): {type(error).__name__}: {error}"
         text += locate(error)
         # If one driver runs several agents, the exception's notes name the agent that failed.
         if notes := getattr(error, "__notes__", ()):
@@ -246,9 +246,9 @@ class ProtocolInstance:
             why += [f"{j} sent {length} bytes" for j, length in lengths.items() if length > LONG]
         return AgentError(f"{text}; {', '.join(why[:3])}" if why else text)
 
-    def said_to(self, j: AgentId) -> tuple[str, list[bytes]]:
+    def retransmission_for(self, j: AgentId) -> tuple[str, list[bytes]]:
         """Return neighbour j's direct topic and the payloads to retransmit on it, oldest first."""
-        topic = self._links.private(j)
+        topic = self._links.direct_topic(j)
         # Use the payload addressed to j if there is one, and the broadcast otherwise.
         return topic, [dict(outgoing).get(topic, outgoing[0][1]) for outgoing in self.kept if outgoing]
 
@@ -273,7 +273,7 @@ class ProtocolInstance:
         try:
             return StoredState(self.epoch, self.round, codec.pack(say.snapshot), words)
         except TypeError as error:
-            raise self._failed(error) from error
+            raise self._wrap_protocol_error(error) from error
 
     def close(self) -> None:
         """End the protocol."""
@@ -284,13 +284,13 @@ class ProtocolInstance:
         if left.previous is not None:
             kind, body, to = codec.unpack(left.previous, ENTRY_LIMIT)
             self._previous = Say(body, to=to, kind=kind)
-            self.kept = [self._links.outgoing(self._previous, self.epoch, self.round - 1)]
-        self.hear(None)
+            self.kept = [self._links.encode_outgoing(self._previous, self.epoch, self.round - 1)]
+        self.step(None)
         # Without a snapshot, crash recovery reruns the protocol from its beginning, so its first measurement
         # must be recorded again. With a snapshot, that measurement was saved before the crash.
         if left.snapshot is None:
             self._remake()
 
     def _remake(self) -> None:
-        if (measured := self.measured) is not None:
+        if (measured := self.current_measurements) is not None:
             self.remade.append(measured)

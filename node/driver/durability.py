@@ -32,7 +32,7 @@ class Memory:
         """Return whether the agent has storage for crash recovery."""
         return self.kept
 
-    def begin(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
+    def load_and_start_incarnation(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
         """Load the state saved before a restart. Also choose and save this process's incarnation number,
         which grows each time the agent starts.
 
@@ -48,28 +48,28 @@ class Memory:
             last, left = self._store.load()
         except OSError as error:
             last, left = -1, None
-            self._failed(error)
+            self._record_failure(error)
         life = max(incarnation, last + 1 if last >= 0 else forgotten)
-        self.live(life)
+        self.save_incarnation(life)
         if not life:
             # Save an empty state at the first start, so that after a restart the agent can distinguish
             # "nothing sent yet" from "state lost".
-            self.reset(StoredState())
+            self.replace_saved_state(StoredState())
         return life, left
 
-    def live(self, life: int) -> None:
+    def save_incarnation(self, life: int) -> None:
         """Save the agent's incarnation number, which grows each time the agent restarts."""
-        self._durably(lambda store: store.begin(life))
+        self._write_unless_failed(lambda store: store.begin(life))
 
-    def reset(self, saved: StoredState) -> None:
+    def replace_saved_state(self, saved: StoredState) -> None:
         """Replace the agent's saved snapshot and message log with this state."""
-        self._durably(lambda store: store.reset(saved))
+        self._write_unless_failed(lambda store: store.reset(saved))
 
-    def append(self, heard: Sequence[bytes]) -> None:
+    def log_messages(self, heard: Sequence[bytes]) -> None:
         """Append received messages to the crash-recovery log, and return once they are written."""
-        self._durably(lambda store: store.append(heard))
+        self._write_unless_failed(lambda store: store.append(heard))
 
-    def _durably(self, action: Callable[[Store], None]) -> None:
+    def _write_unless_failed(self, action: Callable[[Store], None]) -> None:
         """Apply a write operation to the agent's storage. If it raises an I/O error, record the error and
         skip all later operations.
         """
@@ -78,7 +78,7 @@ class Memory:
         try:
             action(self._store)
         except OSError as error:
-            self._failed(error)
+            self._record_failure(error)
 
-    def _failed(self, error: OSError) -> None:
+    def _record_failure(self, error: OSError) -> None:
         self.failure = f"agent {self._agent} is no longer durable: {error.strerror or error}"

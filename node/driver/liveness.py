@@ -71,16 +71,16 @@ class Liveness:
         self._silences = DurationEstimate()
         self.sheltered = not self._peers
 
-    def live_with(self, names: frozenset[AgentId], now: float) -> None:
+    def trust_local_agents(self, names: frozenset[AgentId], now: float) -> None:
         """Register the agents that run in the same process. Their silence never causes suspicion."""
         self._mates, self.sheltered = names, names.issuperset(self._peers)
         self._heard = dict.fromkeys(self._heard, now)
 
-    def myself(self, now: float) -> None:
+    def record_own_echo(self, now: float) -> None:
         """Record that the broker echoed this agent's own status, which proves that it is connected."""
         self._myself = now
 
-    def heard(self, peer: AgentId, now: float) -> None:
+    def record_message(self, peer: AgentId, now: float) -> None:
         """Record that a message arrived from a neighbour's current process, and stop suspecting that
         neighbour.
         """
@@ -91,20 +91,20 @@ class Liveness:
         if self._since:
             self._since.pop(peer, None)
 
-    def will(self, peer: AgentId, now: float) -> None:
+    def record_last_will(self, peer: AgentId, now: float) -> None:
         """Suspect a neighbour because the broker has published its last will."""
         self._since.setdefault(peer, now)
 
-    def look(self, now: float) -> None:
+    def suspect_silent_neighbours(self, now: float) -> None:
         """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
         least = self._pace * PATIENCE * HEARTBEAT
         if self._longest:
             # Update the estimate of how long neighbours are usually silent. If this method was called late,
             # the machine is busy and messages will probably be late too, so let that delay raise the
             # estimate.
-            self._silences.take(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
+            self._silences.add_sample(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
             self._longest = 0.0
-        limit = min(max(least, self._silences.longest), MOST * least)
+        limit = min(max(least, self._silences.upper_estimate), MOST * least)
         stood_still = now - self._looked - 2.0 * self._pace * LOOK_EVERY
         if stood_still > 0.0:  # this agent was stalled itself, so do not count that time as silence
             for times in (self._heard, self._since):
@@ -121,26 +121,26 @@ class Liveness:
             # each suspected neighbour's grace period, so that none is wrongly declared down.
             self._since = dict.fromkeys(self._since, now)
 
-    def silence(self, peers: Iterable[AgentId], now: float) -> float:
+    def seconds_of_silence(self, peers: Iterable[AgentId], now: float) -> float:
         """Return the seconds since the last message from any of these neighbours, or infinity if ``peers`` is
         empty.
         """
-        return min((now - self.heard_at(peer) for peer in peers), default=float("inf"))
+        return min((now - self.last_message_time(peer) for peer in peers), default=float("inf"))
 
-    def heard_at(self, peer: AgentId) -> float:
+    def last_message_time(self, peer: AgentId) -> float:
         """Return the time of a neighbour's last message, or this agent's start time if there was none."""
         return self._heard.get(peer, self._born)
 
     @property
-    def uneasy(self) -> bool:
+    def has_suspects(self) -> bool:
         """Whether any neighbour is suspected of having failed."""
         return bool(self._since)
 
-    def silent(self, now: float, seconds: float) -> list[AgentId]:
+    def suspected_longer_than(self, now: float, seconds: float) -> list[AgentId]:
         """Return the neighbours that have been suspected for more than ``seconds``, sorted."""
         return [peer for peer, since in sorted(self._since.items()) if now - since > seconds]
 
-    def suspects(self) -> dict[AgentId, str]:
+    def suspected_neighbours(self) -> dict[AgentId, str]:
         """Map each neighbour that seems to have failed to ``suspect``, or to ``down`` once the suspicion has
         outlasted the grace period. Healthy neighbours are omitted.
         """

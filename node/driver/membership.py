@@ -37,7 +37,7 @@ class Membership:
         digest: the hash of the public rules.
         ask: subscribes to topics again, so that the broker resends their retained messages.
     Attributes:
-        look_at: the clock time at which ``look`` is next due.
+        look_at: the clock time at which ``check_silent_neighbours`` is next due.
     """
 
     __slots__ = ("_agent", "_ask", "_asked_at", "_digest", "look_at")
@@ -47,7 +47,7 @@ class Membership:
         self.look_at = agent.clock()
         self._asked_at = self.look_at - ASK_EVERY
 
-    def heard(self, src: AgentId, said: Status) -> None:
+    def handle_status(self, src: AgentId, said: Status) -> None:
         """Handle a neighbour's status message. Depending on its content, this may suspect, exclude or readmit
         the neighbour, or start or restart the computation.
 
@@ -60,54 +60,54 @@ class Membership:
                 f"agent {agent.id}: neighbour {src} uses different rules "
                 f"(digest {said.digest[:32]}, expected {self._digest})"
             )
-        if agent.far(said.epoch):
-            return agent.reject("far-epoch")
+        if agent.is_epoch_too_far_ahead(said.epoch):
+            return agent.count_dropped_message("far-epoch")
         if said.incarnation < known.lives[src]:
-            return agent.reject("stale-incarnation")
+            return agent.count_dropped_message("stale-incarnation")
         if said.incarnation > known.lives[src]:
-            known.reborn(src, said.incarnation)
+            known.record_restart(src, said.incarnation)
         known.epochs[src] = max(known.epochs[src], said.epoch)
         if said.state == DOWN:
-            return known.liveness.will(src, now)
+            return known.liveness.record_last_will(src, now)
         if said.state == QUIT:
-            return self._parted(src)
-        if now < self._asked_at + ASKED and self._may_be_old(src, said):
+            return self._handle_departure(src)
+        if now < self._asked_at + ASKED and self._may_be_stale_status(src, said):
             return None
-        known.liveness.heard(src, now)
+        known.liveness.record_message(src, now)
         if src in known.absent:
-            if not known.may_return(said):
-                return agent.announcer.tell_again()  # the neighbour has not received this agent's status
-            self.admit(src, said.epoch if agent.id not in said.without else -1)
+            if not known.may_be_readmitted(said):
+                return agent.announcer.answer_status_request()  # the neighbour has not received this agent's status
+            self.readmit_neighbour(src, said.epoch if agent.id not in said.without else -1)
         else:
-            known.speaks(src, said.epoch)
+            known.record_participation(src, said.epoch)
             if said.epoch > agent.epoch and not agent.amnesic:
-                if not agent.may_restart(src):
+                if not agent.admit_restart_request(src):
                     return None
                 agent.enter_epoch(said.epoch)
         if said.epoch == agent.epoch:
-            known.note(src, said, now)
-            agent.keeper.told(src, said.words)
+            known.record_if_excluded_by(src, said, now)
+            agent.keeper.handle_sent_count(src, said.words)
         if said.state in (DONE, LEFT) and said.epoch == agent.epoch:
             if said.state == DONE and agent.state is GONE:
-                agent.announcer.tell_again()  # the neighbour missed this agent's final status
+                agent.announcer.answer_status_request()  # the neighbour missed this agent's final status
             known.done.add(src)
         if said.state == JOIN and agent.state is not JOINING:
-            agent.announcer.tell_again()  # the neighbour may have missed this agent's first status
+            agent.announcer.answer_status_request()  # the neighbour may have missed this agent's first status
         known.greeted.add(src)
         agent.start_when_ready()
         agent.leave_when_acknowledged()
 
-    def _may_be_old(self, src: AgentId, said: Status) -> bool:
+    def _may_be_stale_status(self, src: AgentId, said: Status) -> bool:
         """Return whether a status from a neighbour that is suspected of failure may be an old message that
         the broker retained. Such a status can safely be ignored, because a live neighbour repeats its
         status in its next heartbeat.
         """
-        return not said.beat and said.state in (JOIN, UP) and src in self._agent.neighbours.suspects()
+        return not said.beat and said.state in (JOIN, UP) and src in self._agent.neighbours.suspected_neighbours()
 
-    def _parted(self, src: AgentId) -> None:
+    def _handle_departure(self, src: AgentId) -> None:
         """Handle a neighbour's permanent departure."""
         agent, known = self._agent, self._agent.neighbours
-        known.quits(src)
+        known.record_departure(src)
         if src in known.absent:
             return
         if agent.state in (LINGERING, GONE):
@@ -117,9 +117,9 @@ class Membership:
             known.done.add(src)
             agent.leave_when_acknowledged()
         else:
-            agent.go_on_without({src: "has left permanently"})
+            agent.exclude_neighbours({src: "has left permanently"})
 
-    def admit(self, src: AgentId, epoch: int) -> None:
+    def readmit_neighbour(self, src: AgentId, epoch: int) -> None:
         """Readmit an excluded neighbour and restart the computation.
 
         Args:
@@ -127,10 +127,10 @@ class Membership:
             epoch: the neighbour's epoch if it counts this agent as present, otherwise -1.
         """
         agent, known = self._agent, self._agent.neighbours
-        if not agent.may_restart(src):
+        if not agent.admit_restart_request(src):
             return
         known.epochs[src] = max(known.epochs[src], epoch)
-        known.admit(src)
+        known.readmit(src)
         if epoch > agent.epoch and not agent.forgot:
             agent.enter_epoch(epoch)
         else:
@@ -139,7 +139,7 @@ class Membership:
             # attempt.
             agent.open_epoch()
 
-    def look(self, now: float) -> bool:
+    def check_silent_neighbours(self, now: float) -> bool:
         """Check for neighbours that have stopped sending. If the run may continue without failed agents,
         exclude the neighbours that have been silent too long. Otherwise ask the broker for their last
         retained status.
@@ -150,12 +150,12 @@ class Membership:
         """
         agent, known = self._agent, self._agent.neighbours
         self.look_at = now + LOOK_EVERY * agent.pace
-        known.liveness.look(now)
-        wanted = known.calling
+        known.liveness.suspect_silent_neighbours(now)
+        wanted = known.needs_extra_heartbeats
         joining = agent.state is JOINING
-        if agent.state in (JOINING, PLAYING) and (overdue := known.overdue(now, joining=joining)):
-            agent.go_on_without(overdue)
-        elif now >= self._asked_at + ASK_EVERY * agent.pace and (missed := known.missed()):
+        if agent.state in (JOINING, PLAYING) and (overdue := known.due_for_exclusion(now, joining=joining)):
+            agent.exclude_neighbours(overdue)
+        elif now >= self._asked_at + ASK_EVERY * agent.pace and (missed := known.awaited_failed_neighbours()):
             self._asked_at = now
             self._ask([topics.status(agent.run, j) for j in missed])
         return wanted

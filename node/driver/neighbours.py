@@ -87,15 +87,15 @@ class Neighbours:
         # field maps each such neighbour to the time at which this agent first noticed the exclusion.
         self._shunned: dict[AgentId, float] = {}
         self._dropped_at: dict[AgentId, float] = {}
-        self._settle()
+        self._update_active_lists()
 
-    def _settle(self) -> None:
+    def _update_active_lists(self) -> None:
         absent = self.absent
         self.peers = tuple(j for j in self.everybody if j not in absent) if absent else self.everybody
         self.hears = tuple(j for j in sorted(self._part.hears) if j not in absent)
 
     @property
-    def part(self) -> AgentConfig:
+    def current_config(self) -> AgentConfig:
         """The agent's current configuration. Neighbours that are excluded from the computation are removed
         from its neighbour lists and listed in the field ``absent``.
         """
@@ -109,36 +109,36 @@ class Neighbours:
         )
 
     @property
-    def complete(self) -> bool:
+    def all_announced(self) -> bool:
         """Whether all active neighbours have announced themselves."""
         return self.greeted.issuperset(self.peers)
 
     # The following methods update this state when a neighbour's status message arrives.
 
-    def reborn(self, src: AgentId, incarnation: int) -> None:
+    def record_restart(self, src: AgentId, incarnation: int) -> None:
         """Record a neighbour's restart. It may have lost its result, so it no longer counts as finished."""
         self.lives[src] = incarnation
         self.done.discard(src)
 
-    def quits(self, src: AgentId) -> None:
+    def record_departure(self, src: AgentId) -> None:
         """Record a neighbour's permanent departure. Its further messages are ignored unless it restarts."""
         self.lives[src] += 1
         self._left.add(src)
 
-    def speaks(self, src: AgentId, epoch: int) -> None:
+    def record_participation(self, src: AgentId, epoch: int) -> None:
         """Record that a neighbour is taking part in attempt number ``epoch`` of the computation. If it had
         left the run, it now counts as present again.
         """
         self.epochs[src] = max(self.epochs[src], epoch)
         self._left.discard(src)
 
-    def may_return(self, said: Status) -> bool:
+    def may_be_readmitted(self, said: Status) -> bool:
         """Return whether an excluded neighbour may be readmitted. Its status message must show that it
         receives this agent's messages, or that it has not excluded this agent.
         """
         return self._me not in said.without or self._me in said.hears
 
-    def note(self, src: AgentId, said: Status, now: float) -> None:
+    def record_if_excluded_by(self, src: AgentId, said: Status, now: float) -> None:
         """Record whether a neighbour that this agent still includes in the computation has itself excluded
         this agent.
         """
@@ -149,18 +149,18 @@ class Neighbours:
 
     # Exclusion and readmission
 
-    def hello(self, now: float) -> None:
+    def start_grace_period(self, now: float) -> None:
         """Start the grace period within which neighbours must announce themselves."""
         self._since = min(self._since, now)
 
-    def overdue(self, now: float, *, joining: bool) -> dict[AgentId, str]:
+    def due_for_exclusion(self, now: float, *, joining: bool) -> dict[AgentId, str]:
         """Return the neighbours that should now be excluded from the computation, each with the reason. The
         result is empty unless the run may go on without failed agents (``on_down = "continue"``).
         """
         if self._part.on_down != "continue":
             return {}
         grace = self._part.grace * self._pace
-        down = self.liveness.suspects()
+        down = self.liveness.suspected_neighbours()
         found: dict[AgentId, str] = {}
         for j in self.peers:
             if joining and j not in self.greeted:
@@ -172,7 +172,7 @@ class Neighbours:
                 found[j] = "continues without this agent"
         return found
 
-    def drop(self, who: dict[AgentId, str], now: float) -> None:
+    def exclude(self, who: dict[AgentId, str], now: float) -> None:
         """Exclude these neighbours from the computation."""
         self.absent.update(who)
         for j in who:
@@ -180,15 +180,15 @@ class Neighbours:
             self._shunned.pop(j, None)
             self.greeted.discard(j)
             self.done.discard(j)
-        self._settle()
+        self._update_active_lists()
 
-    def admit(self, src: AgentId) -> None:
+    def readmit(self, src: AgentId) -> None:
         """Make an excluded neighbour active again."""
         del self.absent[src]
         self._left.discard(src)
-        self._settle()
+        self._update_active_lists()
 
-    def renew(self, now: float) -> dict[AgentId, str]:
+    def prepare_restart(self, now: float) -> dict[AgentId, str]:
         """Prepare to restart the computation. Exclude the neighbours that have left or are about to be
         declared failed, because excluding them later would force another restart.
 
@@ -198,38 +198,38 @@ class Neighbours:
         self._shunned.clear()
         who = {j: "has left permanently" for j in self.peers if j in self._left}
         if self._part.on_down == "continue":
-            for j in self.liveness.silent(now, 0.5 * self._part.grace * self._pace):
+            for j in self.liveness.suspected_longer_than(now, 0.5 * self._part.grace * self._pace):
                 if j not in self.absent:
                     who.setdefault(j, "has been silent for over half the grace period")
         if who:
-            self.drop(who, now)
+            self.exclude(who, now)
         return who
 
     # Suspected neighbours
 
-    def suspects(self) -> dict[AgentId, str]:
+    def suspected_neighbours(self) -> dict[AgentId, str]:
         """Map each active neighbour that seems to have failed to its status, ``suspect`` or ``down``."""
-        found, absent = self.liveness.suspects(), self.absent
+        found, absent = self.liveness.suspected_neighbours(), self.absent
         return {j: how for j, how in found.items() if j not in absent} if absent else found
 
-    def missed(self) -> Sequence[AgentId]:
+    def awaited_failed_neighbours(self) -> Sequence[AgentId]:
         """Return the neighbours that seem to have failed, if the agent is configured to wait for them
         (``on_down = "wait"``). Otherwise return an empty tuple.
         """
-        return tuple(self.suspects()) if self._part.on_down == "wait" else ()
+        return tuple(self.suspected_neighbours()) if self._part.on_down == "wait" else ()
 
     # The following members provide the data for this agent's own status messages.
 
     @property
-    def calling(self) -> bool:
+    def needs_extra_heartbeats(self) -> bool:
         """Whether the agent must send heartbeats in addition to its ordinary messages.
 
         This is the case while a neighbour is suspected of failure, is excluded, or has excluded this agent.
         """
-        return bool(self.absent) or bool(self._shunned) or self.liveness.uneasy
+        return bool(self.absent) or bool(self._shunned) or self.liveness.has_suspects
 
     @property
-    def incomplete(self) -> bool:
+    def may_still_restart(self) -> bool:
         """Whether the computation may still restart because of a neighbour: one that has not finished, or
         one that was excluded but may return.
 
@@ -239,17 +239,17 @@ class Neighbours:
             return False
         return any(j not in self._left for j in self.absent) or not self.done.issuperset(self.peers)
 
-    def without(self) -> tuple[AgentId, ...]:
+    def temporarily_excluded(self) -> tuple[AgentId, ...]:
         """Return the excluded neighbours, except those that have left permanently."""
         return tuple(j for j in sorted(self.absent) if j not in self._left)
 
-    def heard_absent(self, now: float) -> tuple[AgentId, ...]:
+    def excluded_but_sending(self, now: float) -> tuple[AgentId, ...]:
         """Return the excluded neighbours that have sent something recently."""
         recent = now - PATIENCE * HEARTBEAT * self._pace
         return tuple(
             j
-            for j in self.without()
-            if self.liveness.heard_at(j) > max(recent, self._dropped_at.get(j, -1.0))
+            for j in self.temporarily_excluded()
+            if self.liveness.last_message_time(j) > max(recent, self._dropped_at.get(j, -1.0))
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:

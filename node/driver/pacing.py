@@ -67,49 +67,49 @@ class Pacer:
         self.deadline = math.inf
 
     @property
-    def eager(self) -> bool:
+    def has_recent_loss(self) -> bool:
         """Whether messages have been lost lately."""
         return self._eager_rounds > 0
 
     @property
-    def times(self) -> int:
+    def copies_to_send(self) -> int:
         """The number of copies to send per retransmission."""
         return AT_ONCE if self._eager_rounds else 1
 
-    def begin(self, now: float) -> None:
+    def begin_round(self, now: float) -> None:
         """Restart the timer at the beginning of a round."""
         if self._eager_rounds:
             self._eager_rounds -= 1
-        self.restart(now)
+        self.reset_after_send(now)
 
-    def restart(self, now: float) -> None:
+    def reset_after_send(self, now: float) -> None:
         """Reset the retransmission timeout after sending a message. Start the timer only if messages were
         lost recently.
         """
         self.pause = self.answer
         self.deadline = now + self.pause if self._eager_rounds else math.inf
 
-    def overtaken(self, now: float) -> None:
+    def schedule_after_gap(self, now: float) -> None:
         """Schedule a retransmission request after noticing a gap in a neighbour's messages. Wait half a round
         trip first, in case the messages were only reordered.
         """
         self.deadline = min(self.deadline, now + 0.5 * self.answer)
 
-    def lost(self, now: float) -> None:
+    def record_loss(self, now: float) -> None:
         """Record that a message was lost and start the retransmission timer, unless it is already
         due sooner.
         """
         self._eager_rounds = REMEMBERED
         self.deadline = min(self.deadline, now + self.pause)
 
-    def answered(self, took: float) -> None:
+    def record_round_trip(self, took: float) -> None:
         """Update the round-trip estimate after a request was answered.
 
         Args:
             took: the round trip in seconds; nan if the request was sent more than once.
         """
         if not math.isnan(took):
-            self._answers.take(took)
+            self._answers.add_sample(took)
             # The timeout is the mean round trip plus one deviation, not four as in TCP. An early
             # retransmission request is cheap, but a late one delays all agents.
             self.answer = max(EAGER, self._answers.mean + self._answers.deviation)

@@ -61,46 +61,46 @@ class Presence:
         # (restart) number. Seeing the same token again reveals a duplicate process.
         self._above = ""
         self._told_at, self._called_at = -TELL_EVERY, agent.clock()
-        self.spoken(self._called_at)
+        self.postpone_heartbeat(self._called_at)
 
-    def tell(self) -> None:
+    def publish_status(self) -> None:
         """Publish the agent's current status as a retained message."""
         self._told_at = self._agent.clock()
-        self._publish(self.topic, self._status(self._standing()).pack(), retain=True)
+        self._publish(self.topic, self._encode_status(self._standing()).pack(), retain=True)
 
-    def tell_again(self) -> None:
+    def answer_status_request(self) -> None:
         """Publish this agent's status in reply to a neighbour's request, at most once per ``TELL_EVERY``
         seconds.
 
         The limit prevents a flood of replies. An ignored neighbour gets the previous reply or asks again.
         """
         if self._agent.clock() >= self._told_at + TELL_EVERY:
-            self.tell()
+            self.publish_status()
 
-    def will(self) -> bytes:
+    def last_will(self) -> bytes:
         """Return the last will: the status that the broker publishes if the connection breaks."""
-        return self._status(DOWN).pack()
+        return self._encode_status(DOWN).pack()
 
-    def spoken(self, now: float) -> None:
+    def postpone_heartbeat(self, now: float) -> None:
         """Postpone the next heartbeat because the agent has just published."""
         agent = self._agent
-        quiet = agent.neighbours.liveness.sheltered and agent.joined
+        quiet = agent.neighbours.liveness.sheltered and agent.has_joined
         self.due = now + HEARTBEAT * agent.pace * (QUIET if quiet else 1.0)
 
-    def beat(self, now: float) -> None:
+    def publish_heartbeat(self, now: float) -> None:
         """Publish a heartbeat."""
-        self.spoken(now)
-        self._publish(self.topic, self._status(self._standing(), beat=True).pack())
+        self.postpone_heartbeat(now)
+        self._publish(self.topic, self._encode_status(self._standing(), beat=True).pack())
 
-    def tick(self, now: float, *, wanted: bool) -> None:
+    def publish_heartbeat_if_due(self, now: float, *, wanted: bool) -> None:
         """Publish a heartbeat if the agent has sent nothing for one heartbeat interval. If ``wanted`` is
         true, publish one per interval even while the agent sends other messages.
         """
         if now >= self.due or (wanted and now >= self._called_at + HEARTBEAT * self._agent.pace):
             self._called_at = now
-            self.beat(now)
+            self.publish_heartbeat(now)
 
-    def echo(self, heard: Status) -> bool:
+    def handle_own_status(self, heard: Status) -> bool:
         """Handle a status received on the agent's own topic. It is either this process's own status, sent
         back by the broker, or that of another process with the same agent id.
 
@@ -111,7 +111,7 @@ class Presence:
         """
         agent = self._agent
         if heard.nonce == self._nonce:
-            agent.neighbours.liveness.myself(agent.clock())
+            agent.neighbours.liveness.record_own_echo(agent.clock())
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
@@ -125,8 +125,8 @@ class Presence:
                     f"(incarnation {heard.incarnation}, here {agent.incarnation}); this process exits"
                 )
             self._above = heard.nonce
-            agent.reject("later-life")
-            agent.rise(heard.incarnation)
+            agent.count_dropped_message("later-life")
+            agent.raise_incarnation(heard.incarnation)
         elif heard.incarnation >= agent.incarnation and heard.state in (JOIN, UP):
             # Two processes are running the same agent, so one must exit. Each has a unique token (nonce), and
             # the one with the larger token exits. Both reach this decision in any order of delivery.
@@ -137,22 +137,22 @@ class Presence:
                 )
             # The other process that runs this agent started later and will exit. Publish this process's
             # status, to replace the other's retained status on the broker.
-            agent.reject("impostor")
-            agent.hello()
+            agent.count_dropped_message("impostor")
+            agent.announce_ready()
         elif heard.state == DOWN and self.echoed:
             # The broker published the last will of the previous connection after this agent had reconnected.
             # Publish the current status to replace it.
-            agent.hello()
+            agent.announce_ready()
         return False
 
     def _standing(self) -> str:
         return QUIT if self._agent.quitted else _SAYS[self._agent.state]
 
-    def _status(self, state: str, *, beat: bool = False) -> Status:
+    def _encode_status(self, state: str, *, beat: bool = False) -> Status:
         agent, known = self._agent, self._agent.neighbours
-        without = known.without() if known.absent else ()
-        hears = known.heard_absent(agent.clock()) if without else ()
+        without = known.temporarily_excluded() if known.absent else ()
+        hears = known.excluded_but_sending(agent.clock()) if without else ()
         return Status(
             *(state, agent.incarnation, agent.epoch, self._digest, self._nonce, without, hears, beat),
-            words=agent.conversation.words,
+            words=agent.conversation.rounds_sent,
         )

@@ -49,7 +49,7 @@ class Restarts:
         self._every = EVERY * pace
         self._left, self._since = float(BURST), now
 
-    def allows(self, src: AgentId, now: float) -> bool:
+    def admit_restart(self, src: AgentId, now: float) -> bool:
         """Return whether the rate limit lets the neighbour ``src`` restart this agent's computation now.
         If it does, count the restart.
         """

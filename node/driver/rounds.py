@@ -54,49 +54,49 @@ class RoundSynchroniser(Synchroniser):
     @property
     def deadline(self) -> float:
         """The time at which missing messages are requested."""
-        return self._pacer.deadline if self.agent.playing else math.inf
+        return self._pacer.deadline if self.agent.is_running else math.inf
 
     @property
-    def eager(self) -> bool:
+    def needs_precise_timer(self) -> bool:
         """Whether the retransmission timer is running."""
         return self._pacer.deadline < math.inf
 
-    def clear(self) -> None:
+    def clear_buffered_messages(self) -> None:
         """Discard the buffered messages of the current and the next round."""
         self._now, self._next = {}, {}
 
-    def replay(self, left: StoredState) -> None:
+    def replay_log(self, left: StoredState) -> None:
         """Feed the rounds logged before a restart to the protocol, without publishing its output."""
         for payloads in left.log:
             messages = [codec.decode(payload) for payload in payloads]
-            self.agent.conversation.replay({message.src: message for message in messages})
+            self.agent.conversation.replay_step({message.src: message for message in messages})
 
-    def said(self, now: float) -> None:
+    def record_message_sent(self, now: float) -> None:
         """Record that the agent is sending a new round's message, and reset the retransmission timer."""
         self._said_at = now
         if self._asked or self._overdue:
             self._asked.clear()
             self._overdue.clear()
-        self._pacer.begin(now)
+        self._pacer.begin_round(now)
 
-    def resume(self, now: float) -> None:
+    def resend_after_interruption(self, now: float) -> None:
         """Retransmit the agent's latest messages after a restart or reconnection, since they may have been
         lost.
         """
-        if self.agent.joined:
-            self.again()
-            self._pacer.lost(now)
-            self._pacer.restart(now)
+        if self.agent.has_joined:
+            self.retransmit_needed_messages()
+            self._pacer.record_loss(now)
+            self._pacer.reset_after_send(now)
 
-    def told(self, src: AgentId, words: int) -> None:
+    def handle_sent_count(self, src: AgentId, words: int) -> None:
         """Detect a lost message from a neighbour's report of how many messages it has sent (``words``). If
         its message for this round was sent but has not arrived, schedule a retransmission request.
         """
         if words > self.agent.round and src not in self._now:
             self._overdue.add(src)
-            self._pacer.overtaken(self.agent.clock())
+            self._pacer.schedule_after_gap(self.agent.clock())
 
-    def take(self, message: Message) -> None:
+    def receive_message(self, message: Message) -> None:
         """Buffer a message of this round or the next. A fast neighbour may send before this agent starts.
 
         Raises:
@@ -110,47 +110,47 @@ class RoundSynchroniser(Synchroniser):
         elif message.round == round_ + 1:
             slot = self._next
         elif message.round < round_:
-            return agent.reject("duplicate")
+            return agent.count_dropped_message("duplicate")
         else:
-            agent.reject("ahead")
-            if agent.incarnation and agent.playing and agent.may_restart(src):
+            agent.count_dropped_message("ahead")
+            if agent.incarnation and agent.is_running and agent.admit_restart_request(src):
                 # This agent restarted from an outdated state, and its neighbours no longer hold the messages
                 # that it needs to catch up. Restart the computation.
                 agent.open_epoch()
             return
         if src in slot:
-            return agent.reject("duplicate")
+            return agent.count_dropped_message("duplicate")
         slot[src] = message
         if message.again:
-            self._pacer.lost(agent.clock())
+            self._pacer.record_loss(agent.clock())
         if slot is self._now:
             if len(slot) == len(agent.peers):
                 self.advance()
         else:
-            self.told(src, message.round + 1)
+            self.handle_sent_count(src, message.round + 1)
 
     def advance(self) -> None:
         """Step the protocol for as long as a complete round of messages is available."""
         agent = self.agent
-        while len(self._now) == len(agent.peers) and agent.state is PLAYING and self._all_accepted():
+        while len(self._now) == len(agent.peers) and agent.state is PLAYING and self._validate_round_messages():
             now = self._now
             if agent.memory.kept:
-                agent.memory.append([now[j].raw for j in agent.peers])
-            agent.traffic.hear(now)
+                agent.memory.log_messages([now[j].raw for j in agent.peers])
+            agent.traffic.count_received(now)
             self._now, self._next = self._next, {}
-            if not agent.conversation.hear(now):
+            if not agent.conversation.step(now):
                 return agent.finish()
-            agent.speak()
+            agent.publish_current_message()
             if agent.memory.kept:
-                agent.keep_snapshot()
+                agent.save_snapshot_if_due()
 
-    def _all_accepted(self) -> bool:
+    def _validate_round_messages(self) -> bool:
         """Drop this round's invalid messages, and return whether a message from every neighbour remains.
 
         A dropped message may be a forgery, so the agent waits for the neighbour's retransmission.
         """
         agent, conversation = self.agent, self.agent.conversation
-        kind = conversation.kind
+        kind = conversation.message_kind
         for j, message in self._now.items():
             if message.kind != kind:
                 raise Misaligned(
@@ -161,23 +161,23 @@ class RoundSynchroniser(Synchroniser):
         for j in agent.hears:
             if not accepts(self._now[j]):
                 if self._now.pop(j).again:
-                    conversation.rejections.count_blocking(j, agent.clock())
-                agent.reject("body")
+                    conversation.rejections.count_blocking_rejection(j, agent.clock())
+                agent.count_dropped_message("body")
         return len(self._now) == len(agent.peers)
 
     def tick(self, now: float) -> None:
         """Request the missing messages if there is evidence of loss."""
-        missing = self.awaited()
+        missing = self.awaited_neighbours()
         if not self._overdue.isdisjoint(missing):
-            self._pacer.lost(now)
-        if not self._pacer.eager:
+            self._pacer.record_loss(now)
+        if not self._pacer.has_recent_loss:
             # There is no evidence of loss, so assume that the missing messages are only late.
-            return self._pacer.restart(now)
+            return self._pacer.reset_after_send(now)
         self._pacer.back_off(now)
         for j in missing:
-            self._repeat(j, now, asks=True)
+            self._retransmit_to(j, now, asks=True)
 
-    def asked(self, newest: Message) -> None:
+    def handle_retransmit_request(self, newest: Message) -> None:
         """Answer a retransmission request for the current or the previous round.
 
         Older requests are stale, unless the neighbour has restarted. The reply then shows that neighbour that
@@ -185,26 +185,26 @@ class RoundSynchroniser(Synchroniser):
         """
         behind = self.agent.round - newest.round
         if 0 <= behind <= 1 or (behind > 1 and newest.incarnation):
-            self._answer(newest.src)
+            self._answer_retransmit_request(newest.src)
 
-    def answered(self, src: AgentId) -> None:
+    def record_retransmit_answer(self, src: AgentId) -> None:
         """Update the round-trip estimate when a neighbour answers a retransmission request."""
         if src in self._asked:
-            self._pacer.answered(self.agent.clock() - self._asked.pop(src))
+            self._pacer.record_round_trip(self.agent.clock() - self._asked.pop(src))
 
-    def _repeat(self, j: AgentId, now: float, *, asks: bool) -> None:
+    def _retransmit_to(self, j: AgentId, now: float, *, asks: bool) -> None:
         """Retransmit this agent's last two messages to neighbour ``j``. If ``asks`` is true, also request
         that the neighbour retransmit its own.
         """
         agent = self.agent
         self._repeated[j] = now
-        topic, payloads = agent.conversation.said_to(j)
+        topic, payloads = agent.conversation.retransmission_for(j)
         if payloads:
             if asks:
                 self._asked[j] = math.nan if j in self._asked else now
-            agent.repeat([(topic, codec.encode_again(asks, payloads))] * self._pacer.times)
+            agent.retransmit([(topic, codec.encode_again(asks, payloads))] * self._pacer.copies_to_send)
 
-    def _answer(self, j: AgentId) -> None:
+    def _answer_retransmit_request(self, j: AgentId) -> None:
         """Answer a neighbour's retransmission request, unless the messages were sent so recently that they
         may still be in transit.
 
@@ -212,9 +212,9 @@ class RoundSynchroniser(Synchroniser):
         """
         now, pacer = self.agent.clock(), self._pacer
         repeated = self._repeated.get(j, -math.inf)
-        if now - max(self._said_at, repeated) > pacer.answer or (pacer.eager and repeated < self._said_at):
-            self._repeat(j, now, asks=False)
+        if now - max(self._said_at, repeated) > pacer.answer or (pacer.has_recent_loss and repeated < self._said_at):
+            self._retransmit_to(j, now, asks=False)
 
-    def awaited(self) -> Collection[AgentId]:
+    def awaited_neighbours(self) -> Collection[AgentId]:
         """Return the neighbours whose message for this round is missing."""
         return [j for j in self.agent.peers if j not in self._now]

@@ -46,14 +46,14 @@ class Status:
     words: int = 0
 
     @property
-    def rules(self) -> str:
+    def rules_digest(self) -> str:
         """The hash of the settings that all agents must share, such as the mechanism. It is the first part of
         the ``digest`` field; the rest identifies the launch.
         """
         return self.digest.partition("~")[0]
 
     @property
-    def seal(self) -> str:
+    def launch_id(self) -> str:
         """The id of this launch, which distinguishes it from earlier runs with the same run id. See
         ``AgentConfig.seal``.
         """

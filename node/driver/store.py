@@ -48,7 +48,7 @@ class StoredState:
         round: the round of the snapshot, at which the log starts.
         snapshot: the packed value for ``protocol(resume=...)``; None means a fresh start in round 0.
         previous: the packed outgoing message of the previous round, or None.
-        telemetry: measurements that may not be recorded yet (``Telemetry.state``), or None.
+        telemetry: measurements that may not be recorded yet (``Telemetry.serialise``), or None.
         newest: in asynchronous mode, each neighbour's newest payload at the time of the snapshot.
         absent: the neighbours excluded from the computation.
         log: the payloads received since the snapshot, one tuple per round. In asynchronous mode, one tuple
@@ -136,9 +136,9 @@ class DiskStore:
         Raises:
             StoreMismatch: if the files belong to another run, agent or format version.
         """
-        life = self._read("life")
+        life = self._read_record_file("life")
         incarnation = life[0] if life is not None and type(life[0]) is int else -1
-        saved = self._saved()
+        saved = self._load_saved_state()
         if saved is not None:
             saved.log = self._read_log(saved)
         return incarnation, saved
@@ -148,17 +148,17 @@ class DiskStore:
         the agent's inputs, add it.
         """
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._write("life", (incarnation,))
-        snapshot = self._read("snapshot")
+        self._write_record_file("life", (incarnation,))
+        snapshot = self._read_record_file("snapshot")
         if self._inputs is not None and snapshot and snapshot[-1] is None:
-            self._write("snapshot", (*snapshot[:-1], self._inputs))
+            self._write_record_file("snapshot", (*snapshot[:-1], self._inputs))
 
     def reset(self, saved: StoredState) -> None:
         """Replace the stored state atomically: a crash leaves either the old state or the new one."""
         # The header of the message log names the snapshot that the log continues. If a crash leaves the old
         # log beside the new snapshot, the old log is therefore ignored.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
-        self._write("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs))
+        self._write_record_file("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs))
         self._open_log(saved, fresh=True)
 
     def append(self, heard: Sequence[bytes]) -> None:
@@ -166,7 +166,7 @@ class DiskStore:
         ``sync`` is set.
         """
         if self._log < 0:
-            saved = self._saved()
+            saved = self._load_saved_state()
             assert saved is not None, "append before any reset"
             self._open_log(saved, fresh=False)
         _write_all(self._log, _entry(tuple(heard)))
@@ -179,8 +179,8 @@ class DiskStore:
             os.close(self._log)
             self._log = -1
 
-    def _saved(self) -> StoredState | None:
-        values = self._read("snapshot")
+    def _load_saved_state(self) -> StoredState | None:
+        values = self._read_record_file("snapshot")
         match values:
             case (
                 int(epoch),
@@ -200,7 +200,7 @@ class DiskStore:
             case _:
                 return None
 
-    def _read(self, name: str) -> tuple[object, ...] | None:
+    def _read_record_file(self, name: str) -> tuple[object, ...] | None:
         """Read a file that holds one checksummed record, and return the record's content. Return None if the
         file is missing, truncated or corrupt.
         """
@@ -221,7 +221,7 @@ class DiskStore:
             return None
         return (*content, None) if version == 2 and name == "snapshot" else content
 
-    def _write(self, name: str, content: tuple[object, ...]) -> None:
+    def _write_record_file(self, name: str, content: tuple[object, ...]) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)

@@ -89,18 +89,18 @@ class Telemetry:
         self._width = 1
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
-        self._open()
-        self.begin(0)
+        self._open_batch()
+        self.begin_stream(0)
 
-    def begin(self, epoch: int) -> None:
+    def begin_stream(self, epoch: int) -> None:
         """Start a new sequence of measurements, numbered from 0, for the computation numbered ``epoch``."""
-        self._close()
+        self._close_batch()
         self._stream: Stream = (epoch, self._incarnation)
         self._next = self._recorded = 0
         self._columns, self._ended = (), False
         self._measured: int | None = None  # the round of the last measurement, even if it was not recorded
 
-    def add(self, round_: int, record: Mapping[str, float]) -> None:
+    def add_round(self, round_: int, record: Mapping[str, float]) -> None:
         """Buffer one round's measurements if that round is to be recorded. If any value is NaN or
         infinite, skip the whole round.
         """
@@ -118,7 +118,7 @@ class Telemetry:
         if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
         if columns != self._columns or len(self._rows) >= ROWS // self._width:
-            self._close()
+            self._close_batch()
             self._columns = columns
             self._widen(columns)
         index, self._next = self._next, self._next + 1
@@ -133,23 +133,23 @@ class Telemetry:
         return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
 
     @property
-    def settled(self) -> bool:
+    def all_acknowledged(self) -> bool:
         """Whether the recorder has acknowledged all measurements."""
         return not self._rows and not self._kept
 
-    def take(self, now: float, *, last: bool = False) -> list[bytes]:
+    def take_due_payloads(self, now: float, *, last: bool = False) -> list[bytes]:
         """Return the payloads to publish now: new batches and overdue retransmissions.
 
         Args:
             now: the current time in seconds, always from the same clock.
             last: whether to end the stream with a final marker batch.
         """
-        self._close()
+        self._close_batch()
         if last and self._every and not self._ended:
-            self._keep(_Batch(self._stream, self._next, 1, True, _body((), [], [], [])))
+            self._buffer_batch(_Batch(self._stream, self._next, 1, True, _body((), [], [], [])))
             self._next, self._ended = self._next + 1, True
         if now >= self._again_at:
-            self.again()
+            self.mark_for_retransmission()
             self._pause = min(2.0 * self._pause, AGAIN[1])
         payloads = []
         floors: dict[Stream, int] = {}
@@ -165,13 +165,13 @@ class Telemetry:
             self._again_at = now + self._pause
         return payloads
 
-    def again(self) -> None:
+    def mark_for_retransmission(self) -> None:
         """Mark all unacknowledged batches for retransmission, after the agent or the recorder reconnects."""
         for batch in self._kept:
             batch.sent = False
         self._again_at = math.inf
 
-    def recorded(self, stream: Stream, rows: int) -> None:
+    def drop_acknowledged(self, stream: Stream, rows: int) -> None:
         """Drop the buffered measurements that the recorder has acknowledged. The acknowledgement covers the
         first ``rows`` measurements of the series ``stream``.
         """
@@ -188,16 +188,16 @@ class Telemetry:
     def discard(self) -> None:
         """Discard all buffered measurements. Used when there is no recorder."""
         self._kept.clear()
-        self._open()
+        self._open_batch()
         self._bytes, self._again_at = 0, math.inf
 
     # Crash recovery
 
-    def state(self) -> bytes:
+    def serialise(self) -> bytes:
         """Serialise the measurement buffer, to be saved with the agent's snapshot. ``restore`` is the
         inverse.
         """
-        self._close()
+        self._close_batch()
         kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
         return codec.pack((*self._stream, self._next, self._columns, kept))
 
@@ -218,7 +218,7 @@ class Telemetry:
                 self._widen(columns)
                 self._width = max(self._width, math.ceil(sum(len(batch[-1]) for batch in kept) / LIMIT))
                 for epoch, origin, first, count, last, body in kept:
-                    self._keep(_Batch((epoch, origin), first, count, last, body))
+                    self._buffer_batch(_Batch((epoch, origin), first, count, last, body))
             case _:
                 raise Malformed("telemetry", "not the state of an agent's telemetry")
 
@@ -227,19 +227,19 @@ class Telemetry:
     def _widen(self, columns: tuple[str, ...]) -> None:
         self._width = max(self._width, math.ceil(len(columns) / _COLUMNS))
 
-    def _open(self) -> None:
+    def _open_batch(self) -> None:
         self._rounds: list[int] = []
         self._times: list[float] = []
         self._rows: list[tuple[float, ...]] = []
 
-    def _close(self) -> None:
+    def _close_batch(self) -> None:
         if self._rows:
             body = _body(self._columns, self._rounds, self._times, self._rows)
             count = len(self._rows)
-            self._keep(_Batch(self._stream, self._next - count, count, False, body))
-            self._open()
+            self._buffer_batch(_Batch(self._stream, self._next - count, count, False, body))
+            self._open_batch()
 
-    def _keep(self, batch: _Batch) -> None:
+    def _buffer_batch(self, batch: _Batch) -> None:
         self._kept.append(batch)
         self._bytes += len(batch.body)
         while self._bytes > LIMIT * self._width:

@@ -62,11 +62,11 @@ class TickSynchroniser(Synchroniser):
         """The time of the next tick."""
         return self._deadline
 
-    def clear(self) -> None:
+    def clear_buffered_messages(self) -> None:
         """Discard the neighbours' buffered messages when a new computation begins."""
         self._newest, self._unlogged, self._gone = {}, set(), ()
 
-    def replay(self, left: StoredState) -> None:
+    def replay_log(self, left: StoredState) -> None:
         """Restore the protocol after a restart by replaying the saved message log. Each log entry holds the
         messages that were new at one tick.
         """
@@ -74,51 +74,51 @@ class TickSynchroniser(Synchroniser):
         for gone, *payloads in left.log:
             self._note(payloads)
             if lost := codec.unpack(gone):
-                self.agent.forget(dict.fromkeys(lost, "was absent before the restart"))
-                self.lose(lost)
-            self.agent.conversation.replay(self._newest, lost)
+                self.agent.disconnect_neighbours(dict.fromkeys(lost, "was absent before the restart"))
+                self.drop_neighbours(lost)
+            self.agent.conversation.replay_step(self._newest, lost)
         self._gone = ()
 
     def _note(self, payloads: Iterable[bytes]) -> None:
         for message in map(codec.decode, payloads):
             self._newest[message.src] = message
 
-    def lose(self, names: tuple[AgentId, ...]) -> None:
+    def drop_neighbours(self, names: tuple[AgentId, ...]) -> None:
         """Discard these neighbours' messages, and tell the protocol at the next tick that they are gone."""
         self._gone = tuple(sorted({*self._gone, *names}))
         for j in names:
             self._newest.pop(j, None)
             self._unlogged.discard(j)
 
-    def remember(self, saved: StoredState) -> None:
+    def add_state_to_snapshot(self, saved: StoredState) -> None:
         """Add each neighbour's newest message to a crash-recovery snapshot. The message log cannot supply
         these messages, because it holds only those that arrive after the snapshot.
         """
         saved.newest = tuple(self._newest[j].raw for j in sorted(self._newest))
 
-    def said(self, now: float) -> None:
+    def record_message_sent(self, now: float) -> None:
         """Schedule the next tick when the agent sends a message."""
         if not self.agent.round:
             # Validate the messages that arrived before the protocol provided its first validator.
-            for j in [j for j, message in self._newest.items() if not self._readable(message)]:
+            for j in [j for j, message in self._newest.items() if not self._is_valid_message(message)]:
                 del self._newest[j]
                 self._unlogged.discard(j)
-                self.agent.reject("body")
-        self._wait(now)
+                self.agent.count_dropped_message("body")
+        self._schedule_next_tick(now)
 
-    def resume(self, now: float) -> None:
+    def resend_after_interruption(self, now: float) -> None:
         """Schedule the next tick and resend the agent's last message, after a restart or reconnection."""
-        if self.agent.joined:
-            self._wait(now)
-            self.again()
+        if self.agent.has_joined:
+            self._schedule_next_tick(now)
+            self.retransmit_needed_messages()
 
-    def finished(self, now: float) -> None:
+    def record_protocol_finished(self, now: float) -> None:
         """Keep ticking after the protocol has returned, so that its last message is resent to the
         neighbours.
         """
-        self._wait(now)
+        self._schedule_next_tick(now)
 
-    def take(self, message: Message) -> None:
+    def receive_message(self, message: Message) -> None:
         """Replace a neighbour's stored message if the new message is newer and valid."""
         agent, src = self.agent, message.src
         known = self._newest.get(src)
@@ -127,17 +127,17 @@ class TickSynchroniser(Synchroniser):
                 if message.since < known.round:
                     # The neighbour restarted from an outdated state and would contradict its earlier
                     # messages, so start the computation over.
-                    return agent.open_epoch() if agent.may_restart(src) else None
+                    return agent.open_epoch() if agent.admit_restart_request(src) else None
             elif message.round <= known.round:
-                return agent.reject("duplicate" if message.round == known.round else "overtaken")
-        if not self._readable(message):
+                return agent.count_dropped_message("duplicate" if message.round == known.round else "overtaken")
+        if not self._is_valid_message(message):
             # An agent that needs every neighbour's message stalls if a neighbour keeps sending invalid ones,
             # so count the rejections. Count them only for protocols that use ``in_rounds``, since only those
             # are known to need every message. Do not count them after this agent has restarted: if its state
             # was only partly saved, it rejects valid messages until the computation starts over.
-            if agent.playing and not agent.incarnation and "rounds(" in agent.conversation.kind:
-                agent.conversation.rejections.count_blocking(src, agent.clock())
-            return agent.reject("body")
+            if agent.is_running and not agent.incarnation and "rounds(" in agent.conversation.message_kind:
+                agent.conversation.rejections.count_blocking_rejection(src, agent.clock())
+            return agent.count_dropped_message("body")
         self._newest[src] = message
         self._unlogged.add(src)
         traffic = agent.traffic
@@ -145,9 +145,9 @@ class TickSynchroniser(Synchroniser):
         traffic.heard_from[src] += 1
         traffic.received_bytes += len(message.raw)
         if agent.state is GONE and src not in agent.neighbours.done:
-            self._answer(src)
+            self._resend_final_message(src)
 
-    def _answer(self, src: AgentId) -> None:
+    def _resend_final_message(self, src: AgentId) -> None:
         """Resend the final message, at a limited rate, to a neighbour that is still running.
 
         Receivers drop repeats as duplicates, so replies cannot loop.
@@ -155,10 +155,10 @@ class TickSynchroniser(Synchroniser):
         agent, now = self.agent, self.agent.clock()
         if now - self._answered.get(src, -math.inf) >= ANSWER_EVERY * self._period:
             self._answered[src] = now
-            topic, payloads = agent.conversation.said_to(src)
-            agent.repeat([(topic, payload) for payload in payloads])
+            topic, payloads = agent.conversation.retransmission_for(src)
+            agent.retransmit([(topic, payload) for payload in payloads])
 
-    def _readable(self, message: Message) -> bool:
+    def _is_valid_message(self, message: Message) -> bool:
         heard = message.src in self.agent.hears
         return self.agent.conversation.accepts(message, heard=heard)
 
@@ -168,24 +168,24 @@ class TickSynchroniser(Synchroniser):
     def tick(self, now: float) -> None:
         """Step the protocol and publish its output, or resend the last message if it has finished."""
         agent = self.agent
-        self._wait(now)
-        if not agent.playing:
-            return self.again()
+        self._schedule_next_tick(now)
+        if not agent.is_running:
+            return self.retransmit_needed_messages()
         gone, self._gone = self._gone, ()
         if agent.memory:
             news = [self._newest[j].raw for j in sorted(self._unlogged)]
-            agent.memory.append([codec.pack(gone), *news])
+            agent.memory.log_messages([codec.pack(gone), *news])
         self._unlogged = set()
-        if not agent.conversation.hear(self._newest, gone):
+        if not agent.conversation.step(self._newest, gone):
             return agent.finish()
-        agent.speak()
+        agent.publish_current_message()
         if agent.memory:
-            agent.keep_snapshot()
+            agent.save_snapshot_if_due()
 
-    def _wait(self, now: float) -> None:
+    def _schedule_next_tick(self, now: float) -> None:
         self._deadline = now + self._period * (1.0 + JITTER * self._jitter.uniform(-1.0, 1.0))
 
-    def awaited(self) -> Collection[AgentId]:
+    def awaited_neighbours(self) -> Collection[AgentId]:
         """Return the neighbours that are suspected or have not sent a message yet."""
-        suspects = self.agent.neighbours.suspects()
+        suspects = self.agent.neighbours.suspected_neighbours()
         return [j for j in self.agent.peers if j not in self._newest or j in suspects]

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class Synchroniser(abc.ABC):
     """The policy that decides when a protocol advances, and with which messages.
 
-    The driver checks each message's sender, incarnation and epoch before passing it to ``take``. The
+    The driver checks each message's sender, incarnation and epoch before passing it to ``receive_message``. The
     synchroniser steps the protocol, has the driver publish the output, and retransmits lost messages.
 
     Args:
@@ -40,53 +40,53 @@ class Synchroniser(abc.ABC):
     def deadline(self) -> float: ...
 
     @property
-    def eager(self) -> bool:
+    def needs_precise_timer(self) -> bool:
         return False
 
     @abc.abstractmethod
-    def clear(self) -> None:
+    def clear_buffered_messages(self) -> None:
         """Discard the buffered messages when a new computation begins."""
 
     @abc.abstractmethod
-    def replay(self, left: StoredState) -> None:
+    def replay_log(self, left: StoredState) -> None:
         """Feed the logged messages to the protocol without publishing its output."""
 
-    def lose(self, names: tuple[AgentId, ...]) -> None:
+    def drop_neighbours(self, names: tuple[AgentId, ...]) -> None:
         """Continue the protocol without these neighbours."""
         raise NotImplementedError(f"{names} are gone: expected a new epoch")
 
-    def remember(self, saved: StoredState) -> None:
-        """Add the synchroniser's own state to a snapshot, if ``replay`` needs more than the message log."""
+    def add_state_to_snapshot(self, saved: StoredState) -> None:
+        """Add the synchroniser's own state to a snapshot, if ``replay_log`` needs more than the message log."""
         return
 
     @abc.abstractmethod
-    def said(self, now: float) -> None:
+    def record_message_sent(self, now: float) -> None:
         """Record that the agent is sending a new message."""
 
     @abc.abstractmethod
-    def resume(self, now: float) -> None:
+    def resend_after_interruption(self, now: float) -> None:
         """Retransmit after a restart or reconnection, since the last message may have been lost."""
 
-    def told(self, src: AgentId, words: int) -> None:
+    def handle_sent_count(self, src: AgentId, words: int) -> None:
         """Handle a neighbour's report of how many messages it has sent."""
         return
 
-    def asked(self, newest: Message) -> None:
+    def handle_retransmit_request(self, newest: Message) -> None:
         """Handle a neighbour's request to retransmit this agent's message. ``newest`` is the neighbour's
         own latest message. The neighbour wants this agent's message of the same round.
         """
         return
 
-    def answered(self, src: AgentId) -> None:
+    def record_retransmit_answer(self, src: AgentId) -> None:
         """Record that a neighbour has answered a retransmission request."""
         return
 
-    def finished(self, now: float) -> None:
+    def record_protocol_finished(self, now: float) -> None:
         """Record that the protocol has returned. Neighbours may still need its last message."""
         return
 
     @abc.abstractmethod
-    def take(self, message: Message) -> None:
+    def receive_message(self, message: Message) -> None:
         """Handle a neighbour's message. The caller has checked that it belongs to the current computation and
         comes from the neighbour's latest process.
 
@@ -105,9 +105,9 @@ class Synchroniser(abc.ABC):
         """
 
     @abc.abstractmethod
-    def awaited(self) -> Collection[AgentId]:
+    def awaited_neighbours(self) -> Collection[AgentId]:
         """Return the neighbours whose message the running protocol is waiting for."""
 
-    def again(self) -> None:
+    def retransmit_needed_messages(self) -> None:
         """Retransmit the messages that neighbours may still need."""
-        self.agent.repeat([message for outgoing in self.agent.conversation.kept for message in outgoing])
+        self.agent.retransmit([message for outgoing in self.agent.conversation.kept for message in outgoing])

@@ -28,7 +28,7 @@ class Traffic:
         self.sent = self.sent_bytes = self.resent = self.received = self.received_bytes = 0
         self.heard_from: Counter[AgentId] = Counter()
 
-    def hear(self, messages: Mapping[AgentId, Message]) -> None:
+    def count_received(self, messages: Mapping[AgentId, Message]) -> None:
         """Count the messages received in one round."""
         self.received += len(messages)
         heard_from, size = self.heard_from, 0

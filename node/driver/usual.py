@@ -22,7 +22,7 @@ class DurationEstimate:
     def __init__(self) -> None:
         self.mean = self.deviation = 0.0
 
-    def take(self, took: float) -> None:
+    def add_sample(self, took: float) -> None:
         """Update the estimate with one measured duration."""
         if not self.mean:
             self.mean, self.deviation = took, 0.5 * took
@@ -32,6 +32,6 @@ class DurationEstimate:
         self.mean += MEAN * off
 
     @property
-    def longest(self) -> float:
+    def upper_estimate(self) -> float:
         """A duration that is rarely exceeded: the mean plus four deviations."""
         return self.mean + 4.0 * self.deviation

@@ -66,7 +66,7 @@ class SizeMonitor:
                 stalled = rounds.count(rounds[-1]) > STALLED
                 # Always check asynchronous agents. They advance even if no message arrives, so they never
                 # appear stalled.
-                if stalled or connection._unstable or players[0].driver.free:
+                if stalled or connection._unstable or players[0].driver.is_asynchronous:
                     finished = all(p.driver.state in (LINGERING, GONE) for p in players)
                     await self._check(connection, finished=finished)
 

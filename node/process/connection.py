@@ -38,7 +38,7 @@ class Gate(asyncio.Semaphore):
 
     patience = PATIENCE[0]
 
-    def took(self, seconds: float) -> None:
+    def adapt_timeout(self, seconds: float) -> None:
         """Adapt the connection timeout to the broker's speed. It becomes twice the duration of the last
         attempt, clamped to the range ``PATIENCE``.
         """
@@ -119,7 +119,7 @@ class Connection:
         attempt, pause, gate = 0, RETRY[0], gate or Gate()
         while True:
             lost: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-            transport = self._make(attempt, lost)
+            transport = self._create_transport(attempt, lost)
             try:
                 async with gate:
                     began = time.monotonic()
@@ -127,7 +127,7 @@ class Connection:
                         await transport.open(gate.patience)
                         await transport.subscribe(topics, gate.patience)
                     finally:
-                        gate.took(time.monotonic() - began)
+                        gate.adapt_timeout(time.monotonic() - began)
             except (BrokerUnreachable, BrokerRefused) as error:
                 await transport.close()
                 final = isinstance(error, BrokerRefused) and not error.transient
@@ -163,13 +163,13 @@ class Connection:
         if self._transport is not None:
             await self._transport.subscribe(topics, timeout)
 
-    def ask(self, topics: Sequence[str]) -> None:
+    def request_retained_messages(self, topics: Sequence[str]) -> None:
         """Resubscribe in the background to get the topics' retained messages. Callers retry on failure."""
-        task = asyncio.create_task(self._ask(topics), name="ask")
+        task = asyncio.create_task(self._resubscribe(topics), name="ask")
         self._asking.add(task)
         task.add_done_callback(self._asking.discard)
 
-    async def _ask(self, topics: Sequence[str]) -> None:
+    async def _resubscribe(self, topics: Sequence[str]) -> None:
         # Ignore the error, because the method ``keep`` detects a lost connection and reconnects.
         with contextlib.suppress(BrokerError):
             await self.subscribe(topics, ASK_TIMEOUT)
@@ -190,7 +190,7 @@ class Connection:
             text += f"; the largest message sent had {size:,} bytes, on {topic}"
         return text
 
-    def _make(self, attempt: int, lost: asyncio.Future[str]) -> Transport:
+    def _create_transport(self, attempt: int, lost: asyncio.Future[str]) -> Transport:
         # Use a new client id for each attempt. After a connection breaks, some brokers briefly refuse its
         # client id.
         name = f"{self._client_id}-{attempt}" if attempt else self._client_id

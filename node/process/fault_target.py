@@ -56,7 +56,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 async def _obey(command: Sequence[str], start: StartMessage, address: Address) -> int:
-    return await _Target(command, start).obey(address)
+    return await _Target(command, start).execute_orders(address)
 
 
 class _Target:
@@ -74,60 +74,60 @@ class _Target:
         self._watching: asyncio.Task[None] | None = None
         self._over: asyncio.Future[int] = asyncio.get_running_loop().create_future()
 
-    async def obey(self, address: Address) -> int:
+    async def execute_orders(self, address: Address) -> int:
         """Execute orders from this address until the child exits by itself or SIGTERM arrives."""
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._end)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._handle_sigterm)
         reader, writer = await asyncio.open_connection(address.host, address.port, ssl=tls.context(address))
         writer.write(_line(agent=self._start["agents"][0]["part"]["agent"]))
-        hearing = asyncio.create_task(self._hear(reader, writer), name="hearing")
+        hearing = asyncio.create_task(self._read_orders(reader, writer), name="hearing")
         try:
             ends: set[asyncio.Future[Any]] = {hearing, self._over}
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
             if hearing.done():
                 hearing.result()
             # No more faults will be injected, so resume the child if it is paused.
-            self._signal(signal.SIGCONT)
+            self._signal_child(signal.SIGCONT)
             return await self._over
         finally:
             hearing.cancel()
             writer.close()
 
-    async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _read_orders(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError):  # treat a broken connection like a closed one
             while line := await reader.readline():
                 match json.loads(line):
                     case {"start": list(forget)}:
-                        await self._begin(forget, writer)
+                        await self._start_child(forget, writer)
                     case {"signal": int(number)}:
                         self._killed = self._killed or number == signal.SIGKILL
-                        self._signal(number)
+                        self._signal_child(number)
 
-    async def _begin(self, forget: list[str], writer: asyncio.StreamWriter) -> None:
+    async def _start_child(self, forget: list[str], writer: asyncio.StreamWriter) -> None:
         for agent in forget:
             if (store := self._start["stores"].get(agent)) is not None:
                 await asyncio.to_thread(shutil.rmtree, store, ignore_errors=True)
         self._killed = False
         self._process = await asyncio.create_subprocess_exec(*self._command)
-        self._watching = asyncio.create_task(self._watch(self._process, writer), name="watching")
+        self._watching = asyncio.create_task(self._watch_child(self._process, writer), name="watching")
 
-    async def _watch(self, process: asyncio.subprocess.Process, writer: asyncio.StreamWriter) -> None:
+    async def _watch_child(self, process: asyncio.subprocess.Process, writer: asyncio.StreamWriter) -> None:
         code = await process.wait()
         if self._killed and code == -signal.SIGKILL:
             writer.write(_line(ended=code))
         elif not self._over.done():
             self._over.set_result(code if code >= 0 else BY_SIGNAL - code)
 
-    def _signal(self, number: int) -> None:
+    def _signal_child(self, number: int) -> None:
         if self._process is not None and self._process.returncode is None:
             self._process.send_signal(number)
 
-    def _end(self) -> None:
+    def _handle_sigterm(self) -> None:
         """Handle SIGTERM: resume and terminate the child, or exit directly if there is no child."""
         gone = self._process is None or self._process.returncode is not None
         if gone and not self._over.done():
             self._over.set_result(BY_SIGNAL + signal.SIGTERM)
-        self._signal(signal.SIGCONT)
-        self._signal(signal.SIGTERM)
+        self._signal_child(signal.SIGCONT)
+        self._signal_child(signal.SIGTERM)
 
 
 def _line(**message: object) -> bytes:

@@ -84,7 +84,7 @@ class Host:
     - ``external``: whether it is an external broker, whose size limit the host may test.
     - ``direct``: the broker's own ``Address.place``, if ``broker`` is a fault-injecting proxy.
     - ``recorded``, ``unheard``: whether a recorder acknowledges telemetry, and whether it is still starting.
-    - ``cut``, ``lossy``: the links that are cut, and whether message loss is injected.
+    - ``set_blocked_links``, ``lossy``: the links that are cut, and whether message loss is injected.
     - ``crowd``: the run's load on the machine, as an equivalent number of agents in one process.
     - ``party``: ``host``, ``homes``, ``hosts`` and ``block`` (a ``module:function``) of a ``HostGroup``.
 
@@ -122,16 +122,16 @@ class Host:
         parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
         self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
         if shared is not None:
-            self._connect(shared, [part for part, _ in parts])
+            self._prepare_connection(shared, [part for part, _ in parts])
         else:
             for part, access in parts:
-                self._connect(cast("BrokerLogin", access), [part])
-        self.cut(start.get("cut", ()))
+                self._prepare_connection(cast("BrokerLogin", access), [part])
+        self.set_blocked_links(start.get("cut", ()))
         self._players = [player for _, _, players in self._connections for player in players]
         self._everybody = [(player, i) for player in self._players for i in player.agents]
         del start["agents"][1:]  # free the raw configurations, which take as much memory as the agents
 
-    def _connect(self, access: BrokerLogin, parts: list[AgentConfig]) -> None:
+    def _prepare_connection(self, access: BrokerLogin, parts: list[AgentConfig]) -> None:
         """Prepare one connection for these agents."""
         broker, run = self._start["broker"], self._start["run"]
         address = Address.at(broker, access["user"], access["password"])
@@ -157,20 +157,20 @@ class Host:
         connection._batched = not self._start.get("embedded")
         players: list[HostedDriver]
         if (together := self._start.get("party")) is not None:
-            players = [self._party(together, parts, connection)]
+            players = [self._create_host_group(together, parts, connection)]
         else:
             protocol = _protocol(self._start["protocol"])
-            players = [SingleAgent(self._driver(part, protocol, connection)) for part in parts]
+            players = [SingleAgent(self._create_driver(part, protocol, connection)) for part in parts]
         self.outlets.update((i, (player, connection)) for player in players for i in player.agents)
         # An MQTT connection has only one last will, which can announce the failure of only one network node.
         # Set none if several nodes share the connection.
         if len(players) == 1:
             driver = players[0].driver
-            connection.will = Will(topics.status(run, driver.id), driver.announcer.will())
+            connection.will = Will(topics.status(run, driver.id), driver.announcer.last_will())
         switchboard = Dispatcher(parts[0].voice, [player.driver for player in players])
         self._connections.append((connection, switchboard, players))
 
-    def _party(
+    def _create_host_group(
         self, together: HostGroupSettings, parts: list[AgentConfig], connection: Connection
     ) -> HostGroup:
         """Create a group that steps all agents of this process together and communicates as a single network
@@ -179,10 +179,10 @@ class Host:
         members = {part.agent: part for part in sorted(parts, key=lambda part: part.agent)}
         make = partial(resolve(together["block"]), protocol=_protocol(self._start["protocol"]))
         player = HostGroup(members, together["host"], together["homes"], together["hosts"], make)
-        player.driver = self._driver(player.seat, player.protocol, connection)
+        player.driver = self._create_driver(player.seat, player.create_protocol, connection)
         return player
 
-    def _driver(self, part: AgentConfig, protocol: ProtocolOf, connection: Connection) -> Agent:
+    def _create_driver(self, part: AgentConfig, protocol: ProtocolOf, connection: Connection) -> Agent:
         """Create the driver that runs an agent's protocol, restoring the agent's saved state if
         there is any.
         """
@@ -201,27 +201,27 @@ class Host:
             forgotten=time.time_ns() if self._start.get("life", 0) else 0,
             store=store,
             crowd=self._crowd,
-            ask=connection.ask,
+            ask=connection.request_retained_messages,
         )
 
-    async def play(self) -> None:
+    async def run_agents(self) -> None:
         """Connect, run until every agent has left, and disconnect.
 
         Raises:
             AgentError, BrokerError: the first error that stopped an agent.
         """
         tasks = [
-            asyncio.create_task(self._beat(), name="heartbeat"),
-            asyncio.create_task(self._leaving_for_good(), name="leaving"),
+            asyncio.create_task(self._run_timer_loop(), name="heartbeat"),
+            asyncio.create_task(self._wait_for_departures(), name="leaving"),
         ]
-        if free := [player.driver for player in self._players if player.driver.free]:
+        if free := [player.driver for player in self._players if player.driver.is_asynchronous]:
             tasks.append(asyncio.create_task(ticking(free, time.monotonic), name="ticks"))
         for connection, switchboard, players in self._connections:
             joined = partial(_reconnected, players)
             patient = self._start.get("patient", False)
             unstable = partial(self._warn_unstable, players[0].driver.id)
             keeping = connection.keep(
-                switchboard.topics(), joined, patient=patient, gate=self._gate, on_unstable=unstable
+                switchboard.subscribed_topics(), joined, patient=patient, gate=self._gate, on_unstable=unstable
             )
             tasks.append(asyncio.create_task(keeping, name=f"connection-{players[0].driver.id}"))
         if self._start.get("external"):
@@ -238,7 +238,7 @@ class Host:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             if self._failure.done():
-                await self._until_listened()
+                await self._wait_for_recorder()
             for connection, _, players in self._connections:
                 for player in players:
                     if player.driver.state is JOINING or not self.recorded:
@@ -256,28 +256,28 @@ class Host:
         if not self._start.get("lossy"):
             self._warn("connection", f"agent {agent}: {text}")
 
-    async def _until_listened(self) -> None:
+    async def _wait_for_recorder(self) -> None:
         """Wait for the recorder to start, so that the telemetry before an early failure is recorded."""
-        if not all(own.settled for player in self._players for own in player.telemetry.values()):
+        if not all(own.all_acknowledged for player in self._players for own in player.telemetry.values()):
             # If the recorder does not start in time, stop waiting, so that the failure is still reported.
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(RECORD_PATIENCE):
                     await self._listened.wait()
 
-    def leave(self, only: Iterable[str] | None = None) -> None:
+    def remove_agents(self, only: Iterable[str] | None = None) -> None:
         """Make these agents (by default all) leave permanently. The process exits when none remain."""
         names = None if only is None else frozenset(only)
         for player in self._players:
             driver = player.driver
             if (names is None or not names.isdisjoint(player.agents)) and not driver.quitted:
-                self._report(player)  # report any result before leaving
-                driver.quit()
+                self._report_results(player)  # report any result before leaving
+                driver.leave_permanently()
                 for i in player.agents:
-                    self._tell({"type": "left", "agent": i, **player.counts(i)})
+                    self._tell({"type": "left", "agent": i, **player.message_counters(i)})
         if all(player.driver.quitted for player in self._players):
             self._leaving.set()
 
-    def _report(self, player: HostedDriver) -> None:
+    def _report_results(self, player: HostedDriver) -> None:
         """Send the results of finished agents to the runner. Each result is sent once per attempt at the
         computation.
         """
@@ -286,26 +286,26 @@ class Host:
         if there and self._reported.get(driver.id) != driver.epoch:
             self._reported[driver.id] = driver.epoch
             for i in player.agents:
-                self._tell({"type": "result", **player.describe(i)})
+                self._tell({"type": "result", **player.final_report(i)})
 
-    def cut(self, links: Iterable[Sequence[str]]) -> None:
+    def set_blocked_links(self, links: Iterable[Sequence[str]]) -> None:
         """Block incoming messages on these links (pairs of agents), and unblock all other links."""
         severed = {(i, j) for i, j in links}
         for _, switchboard, players in self._connections:
-            switchboard.cut({link for player in players for link in player.links(severed)})
+            switchboard.set_blocked_links({link for player in players for link in player.to_node_links(severed)})
         # Agents in one process need no heartbeats from each other unless link faults are injected.
         drivers = [player.driver for _, _, players in self._connections for player in players]
         safe = not severed and not self._start.get("lossy")
         mates = frozenset(driver.id for driver in drivers) if safe else frozenset()
         for driver in drivers:
-            driver.live_with(mates)
+            driver.trust_local_agents(mates)
 
-    def release(self) -> None:
+    def allow_exit(self) -> None:
         """Allow the process to exit, because every agent of the run has a result."""
         self.released = True
         self._stirred.set()
 
-    def take_receipts(self, message: dict[str, Any]) -> None:
+    def handle_recorder_message(self, message: dict[str, Any]) -> None:
         """Handle an acknowledgement or a change of state from the recorder, the client that saves the agents'
         measurements.
 
@@ -317,10 +317,10 @@ class Host:
         telemetry = {i: own for player in self._players for i, own in player.telemetry.items()}
         if message["type"] == "recorded":
             for name, epoch, origin, rows in message["marks"]:
-                telemetry[name].recorded((epoch, origin), rows)
+                telemetry[name].drop_acknowledged((epoch, origin), rows)
         elif message["state"] == "listening":
             for own in telemetry.values():
-                own.again()
+                own.mark_for_retransmission()
         else:
             self.recorded = False
             for own in telemetry.values():
@@ -330,7 +330,7 @@ class Host:
         if not self._failure.done():
             self._failure.set_exception(error)
 
-    async def _leaving_for_good(self) -> None:
+    async def _wait_for_departures(self) -> None:
         """Wait until all agents have left permanently and have had time to announce it."""
         await self._leaving.wait()
         for _ in range(round(GOODBYE_PATIENCE / BEAT)):
@@ -338,13 +338,13 @@ class Host:
                 return
             await asyncio.sleep(BEAT)
 
-    async def _beat(self) -> None:
+    async def _run_timer_loop(self) -> None:
         """Run the timer loop until every agent has left. Each pass fires the agents' due timers, publishes
         telemetry, and reports progress and results.
         """
         pairs = [(player, connection) for connection, _, players in self._connections for player in players]
         drivers = [player.driver for player in self._players]
-        free = sum(driver.free for driver in drivers)
+        free = sum(driver.is_asynchronous for driver in drivers)
         pace = pace_of(self._crowd)
         resolution = max(RESOLUTION, CROWDED_RESOLUTION * len(drivers))
         next_progress = next_telemetry = late = 0.0
@@ -358,25 +358,25 @@ class Host:
                 next_telemetry = now + TELEMETRY_EVERY
             for player, connection in pairs:
                 driver = player.driver
-                if not driver.free and now >= driver.deadline:
+                if not driver.is_asynchronous and now >= driver.deadline:
                     driver.tick(now)
                 if not self.recorded:
                     for telemetry in player.telemetry.values():
                         telemetry.discard()
                 elif flush or any(len(own) >= TELEMETRY_ROWS for own in player.telemetry.values()):
                     _publish(player, connection, now, last=ending is not None)
-                self._report(player)
+                self._report_results(player)
             stirred = free > 0 or self._stirred.is_set()
             self._stirred.clear()
             # Report progress only if it may have changed, because a message arrived or a neighbour seems to
             # have failed.
-            news = news or stirred or any(driver.neighbours.liveness.uneasy for driver in drivers)
+            news = news or stirred or any(driver.neighbours.liveness.has_suspects for driver in drivers)
             if news and now >= next_progress:
                 next_progress = now + PROGRESS_EVERY + late
                 some = self._everybody[accounts : accounts + ACCOUNTS]
                 accounts = accounts + ACCOUNTS if accounts + ACCOUNTS < len(self._everybody) else 0
                 news = accounts > 0
-                self._tell({"type": "progress", "agents": {i: player.progress(i) for player, i in some}})
+                self._tell({"type": "progress", "agents": {i: player.progress_report(i) for player, i in some}})
             if self.released and all(driver.state is GONE for driver in drivers):
                 if not self.recorded or now - (ending or now) > RECORD_PATIENCE:
                     return
@@ -384,11 +384,11 @@ class Host:
                     # The loop's next iteration marks the end of each agent's telemetry. After that, the loop
                     # waits for the recorder to acknowledge the telemetry.
                     ending, next_telemetry = now, now
-                elif all(own.settled for player in self._players for own in player.telemetry.values()):
+                elif all(own.all_acknowledged for player in self._players for own in player.telemetry.values()):
                     return
             pause = usual = pace * BEAT + late
             if free < len(drivers):
-                soon = min((driver.deadline for driver in drivers if driver.eager), default=math.inf)
+                soon = min((driver.deadline for driver in drivers if driver.needs_precise_timer), default=math.inf)
                 pause = min(pause, max(resolution, soon - time.monotonic()))
             if not stirred and not news and pause == usual:
                 # Sleep until the next message or deadline, so that hundreds of idle processes do not poll.
@@ -405,15 +405,15 @@ class Host:
 
 def _reconnected(players: list[HostedDriver]) -> None:
     for player in players:
-        player.driver.reconnected()
+        player.driver.handle_reconnection()
         for telemetry in player.telemetry.values():
-            telemetry.again()
+            telemetry.mark_for_retransmission()
 
 
 def _publish(player: HostedDriver, connection: Connection, now: float, *, last: bool) -> None:
     """Publish the telemetry batches that are due."""
     for telemetry in player.telemetry.values():
-        for batch in telemetry.take(now, last=last):
+        for batch in telemetry.take_due_payloads(now, last=last):
             connection.publish(telemetry.topic, batch)
 
 

@@ -45,21 +45,21 @@ class HostedDriver(Interface):
     def telemetry(self) -> Mapping[AgentId, Telemetry]:
         """The telemetry buffer of each recorded agent."""
 
-    def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
         """Translate links between agents into links between network nodes. A node is a single agent, or a
         group of agents that communicate as one.
         """
         ...
 
-    def progress(self, agent: AgentId) -> ProgressReport:
+    def progress_report(self, agent: AgentId) -> ProgressReport:
         """Return an agent's current state, round, latest measurements and message counters."""
         ...
 
-    def counts(self, agent: AgentId) -> AgentCounters:
+    def message_counters(self, agent: AgentId) -> AgentCounters:
         """Return an agent's message counters."""
         ...
 
-    def describe(self, agent: AgentId) -> FinalReport:
+    def final_report(self, agent: AgentId) -> FinalReport:
         """Return a finished agent's result, active neighbours and message counters."""
         ...
 
@@ -80,19 +80,19 @@ class SingleAgent:
         """This agent's telemetry buffer, keyed by its id."""
         return {self.driver.id: self.driver.telemetry}
 
-    def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
         """Return the links between agents unchanged, since each agent is its own network node."""
         return agents
 
-    def progress(self, agent: AgentId) -> ProgressReport:
+    def progress_report(self, agent: AgentId) -> ProgressReport:
         """Return the agent's current state, round, latest measurements and message counters."""
         return progress(self.driver)
 
-    def counts(self, agent: AgentId) -> AgentCounters:
+    def message_counters(self, agent: AgentId) -> AgentCounters:
         """Return the agent's message counters."""
         return counts(self.driver)
 
-    def describe(self, agent: AgentId) -> FinalReport:
+    def final_report(self, agent: AgentId) -> FinalReport:
         """Return the finished agent's result, active neighbours and message counters."""
         return describe(self.driver)
 
@@ -141,17 +141,17 @@ class HostGroup:
         """The ids of all agents in this process, sorted."""
         return tuple(self._members)
 
-    def protocol(self, own: AgentConfig, resume: object) -> Protocol:
+    def create_protocol(self, own: AgentConfig, resume: object) -> Protocol:
         """Create one protocol that runs all agents of this process and exchanges their messages with other
         processes. The configuration ``own`` lists the neighbouring processes.
         """
-        observe = partial(self._observe, own.epoch)
+        observe = partial(self._record_round, own.epoch)
         # The stopping rule needs an upper bound on the number of hops between any two processes. Use the
         # number of processes minus one. This bound remains valid if some processes fail.
         stopping = counters(self._hosts - 1)
         return party(own, self._members, self._homes, self._make, observe, stopping)
 
-    def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
         """Given the links between agents that are cut (blocked), return the links to cut between their
         processes. A cut between two agents of this process disconnects it from all other processes.
         """
@@ -161,17 +161,17 @@ class HostGroup:
             cut |= {(self.seat.agent, host) for host in self._homes.values()}
         return cut
 
-    def _observe(self, epoch: int, round_: int, spoken: BlockMessages) -> None:
+    def _record_round(self, epoch: int, round_: int, spoken: BlockMessages) -> None:
         if epoch != self._epoch:
-            self._begin(epoch)
+            self._begin_epoch(epoch)
         self._kind = spoken.kind
         if spoken.private:
             self._private.update(spoken.private)
         for i, telemetry in self.telemetry.items():
             if i in spoken.says and (record := spoken.says[i].record) is not None:
-                telemetry.add(max(round_ - 1, 0), record)
+                telemetry.add_round(max(round_ - 1, 0), record)
 
-    def _begin(self, epoch: int) -> None:
+    def _begin_epoch(self, epoch: int) -> None:
         self._epoch = epoch
         self._private.clear()
         if not self.telemetry:
@@ -182,12 +182,12 @@ class HostGroup:
                 if part.record_every
             )
         for telemetry in self.telemetry.values():
-            telemetry.begin(epoch)
+            telemetry.begin_stream(epoch)
 
-    def progress(self, agent: AgentId) -> ProgressReport:
+    def progress_report(self, agent: AgentId) -> ProgressReport:
         """Return one agent's progress. Its state and round are those of the whole group."""
         driver, abroad = self.driver, self._abroad.get(agent, ())
-        suspects = driver.suspects()
+        suspects = driver.suspected_neighbours()
         awaited = driver.waiting_for() if abroad else ()
         return {
             "state": driver.state,
@@ -198,13 +198,13 @@ class HostGroup:
             "waiting_for": [j for j in abroad if self._homes[j] in awaited][:5],
             "stalled_by": driver.conversation.rejections.stall,
             "suspects": {j: suspects[home] for j in abroad if (home := self._homes[j]) in suspects},
-            "absent": self._absent(agent),
+            "absent": self._absent_neighbours(agent),
             "not_durable": None,
             "epoch": driver.epoch,
-            **self.counts(agent),
+            **self.message_counters(agent),
         }
 
-    def counts(self, agent: AgentId) -> AgentCounters:
+    def message_counters(self, agent: AgentId) -> AgentCounters:
         """Return one agent's message counters, as if it had sent its own messages. The group's bytes,
         retransmissions and dropped messages are attributed to the agent with the smallest id.
         """
@@ -216,10 +216,10 @@ class HostGroup:
             )
         return {**own, **counts_of(self._members[agent], rounds, self._private[agent])}
 
-    def describe(self, agent: AgentId) -> FinalReport:
+    def final_report(self, agent: AgentId) -> FinalReport:
         """Return a finished agent's result, active neighbours and message counters."""
         ended, driver = self._ended, self.driver
-        absent = self._absent(agent)
+        absent = self._absent_neighbours(agent)
         part = self._members[agent]
         return {
             "agent": agent,
@@ -231,7 +231,7 @@ class HostGroup:
             "absent": absent,
             "replayed": 0,
             "not_durable": None,
-            **self.counts(agent),
+            **self.message_counters(agent),
         }
 
     @property
@@ -239,6 +239,6 @@ class HostGroup:
         result: HostGroupResult | None = self.driver.result
         return result
 
-    def _absent(self, agent: AgentId) -> dict[AgentId, str]:
+    def _absent_neighbours(self, agent: AgentId) -> dict[AgentId, str]:
         gone = self.driver.neighbours.absent
         return {j: gone[home] for j in self._abroad.get(agent, ()) if (home := self._homes[j]) in gone}

@@ -52,13 +52,13 @@ async def _serve(control: socket.socket) -> int:
                 if host is None:
                     continue
                 if message["type"] == "end":
-                    host.release()
+                    host.allow_exit()
                 elif message["type"] == "leave":
-                    host.leave(message["agents"])
+                    host.remove_agents(message["agents"])
                 elif message["type"] == "cut":
-                    host.cut(message["links"])
+                    host.set_blocked_links(message["links"])
                 else:
-                    host.take_receipts(message)
+                    host.handle_recorder_message(message)
 
     start: dict[str, Any] = {}
     # Skip any messages that the runner sent to all processes before this process's start message.
@@ -74,8 +74,8 @@ async def _serve(control: socket.socket) -> int:
     try:
         host = Host(cast("StartMessage", start), tell)
         # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.leave)
-        playing = asyncio.create_task(host.play(), name="play")
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.remove_agents)
+        playing = asyncio.create_task(host.run_agents(), name="play")
         await asyncio.wait({playing, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
         if not playing.done():
             return 1

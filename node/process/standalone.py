@@ -67,7 +67,7 @@ def main(arguments: Sequence[str]) -> int:
         if options.lives is not None:
             start["life"] = _count(options.lives)
         return runner_line.run(
-            Standalone(start, options.alive, options.cuts, stay=options.stay, quiet=options.quiet).play()
+            Standalone(start, options.alive, options.cuts, stay=options.stay, quiet=options.quiet).run_agents()
         )
     except (BadPart, BadCertificate, BrokerRefused) as error:
         return _say(error, 2)
@@ -153,7 +153,7 @@ class Standalone:
         self._news = asyncio.Event()
         self._stopped = asyncio.Event()
 
-    async def play(self) -> int:
+    async def run_agents(self) -> int:
         """Run until the agents have finished or SIGTERM arrives, and return the exit code.
 
         Raises:
@@ -161,24 +161,24 @@ class Standalone:
             BadPart: if the start message cannot be used.
         """
         if mismatch := describe_mismatch(self._start.get("build")):
-            await self._tell_failure(BadPart(mismatch))
+            await self._publish_failure(BadPart(mismatch))
             raise BadPart(mismatch)
         loop = asyncio.get_running_loop()
         for number in _ENDING:
             loop.add_signal_handler(number, self._stopped.set)
         try:
-            self._host = Host(self._start, self._tell)
+            self._host = Host(self._start, self._queue_result)
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise BadPart(f"start message: {type(error).__name__}: {error}") from None
         if self._alive is not None:
             _touch(self._alive)
-        playing = asyncio.create_task(self._host.play(), name="play")
+        playing = asyncio.create_task(self._host.run_agents(), name="play")
         stopped = asyncio.create_task(self._stopped.wait(), name="stopped")
-        others = [stopped, asyncio.create_task(self._report(), name="report")]
+        others = [stopped, asyncio.create_task(self._publish_reports(), name="report")]
         if self._alive is not None:
             others.append(asyncio.create_task(_keep_touching(self._alive), name="alive"))
         if self._cuts is not None:
-            others.append(asyncio.create_task(self._keep_cutting(self._cuts), name="cuts"))
+            others.append(asyncio.create_task(self._poll_blocked_links(self._cuts), name="cuts"))
         try:
             await asyncio.wait({playing, *others}, return_when=asyncio.FIRST_COMPLETED)
             for task in (playing, *others):
@@ -189,7 +189,7 @@ class Standalone:
         except Exception as error:
             # Publish any other failure before re-raising it, so that the client that checks the run sees the
             # cause.
-            await self._tell_failure(error)
+            await self._publish_failure(error)
             raise
         finally:
             for task in (playing, *others):
@@ -200,7 +200,7 @@ class Standalone:
             return _say(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
         return 0
 
-    def _tell(self, message: dict[str, Any]) -> None:
+    def _queue_result(self, message: dict[str, Any]) -> None:
         """Queue a finished agent's result for publishing on the broker. This callback receives the messages
         that would normally go to the runner process, and ignores all but results and warnings.
         """
@@ -212,7 +212,7 @@ class Standalone:
         player, connection = self._host.outlets[agent]
         # End the telemetry stream now, so that the recorder need not wait for this process to exit.
         if (telemetry := player.telemetry.get(agent)) is not None:
-            for batch in telemetry.take(time.monotonic(), last=True):
+            for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
         self._results[agent] = report.pack(report.RESULT, message)
         self._news.set()
@@ -220,7 +220,7 @@ class Standalone:
             sys.stdout.write(json.dumps(message) + "\n")
             sys.stdout.flush()
 
-    async def _keep_cutting(self, path: Path) -> None:
+    async def _poll_blocked_links(self, path: Path) -> None:
         """Poll a file and block exactly the links that it lists."""
         last: object = []
         while True:
@@ -228,10 +228,10 @@ class Standalone:
             # The file may be partly written. The next poll reads it again.
             with contextlib.suppress(OSError, ValueError):
                 if (links := json.loads(_content(path))) != last:
-                    self._host.cut(links)
+                    self._host.set_blocked_links(links)
                     last = links
 
-    async def _report(self) -> None:
+    async def _publish_reports(self) -> None:
         """Publish the agents' progress periodically and their results immediately. Once all results are
         published, allow the process to exit, unless ``--stay`` was given.
         """
@@ -249,17 +249,17 @@ class Standalone:
                     connection.publish(topic, result, retain=not self._start.get("watched"))
                     said.add(agent)
                 elif result is None and again:
-                    connection.publish(topic, report.pack(report.PROGRESS, player.progress(agent)))
+                    connection.publish(topic, report.pack(report.PROGRESS, player.progress_report(agent)))
             if not self._stay and len(said) == len(self._host.outlets):
                 # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
                 # them.
                 self._host.recorded = False
-                self._host.release()
+                self._host.allow_exit()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(due - time.monotonic()):
                     await self._news.wait()
 
-    async def _tell_failure(self, error: Exception) -> None:
+    async def _publish_failure(self, error: Exception) -> None:
         """Publish a failure report over a new connection, since the agents' connections are closed."""
         first = self._start["agents"][0]
         access, name = self._start["shared"] or first["access"], first["part"]["agent"]

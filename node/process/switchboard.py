@@ -26,14 +26,14 @@ class Dispatcher:
         self.run, self._agents = run, tuple(agents)
         self._readers: dict[str, tuple[AgentId, list[Agent]]] = {}
         self._statuses: dict[str, tuple[AgentId, list[Agent]]] = {}
-        self.cut(())
+        self.set_blocked_links(())
         self._topics = (*self._statuses, *self._readers)
 
-    def topics(self) -> tuple[str, ...]:
+    def subscribed_topics(self) -> tuple[str, ...]:
         """Return the distinct topics that the local agents subscribe to."""
         return self._topics
 
-    def cut(self, links: Collection[tuple[AgentId, AgentId]]) -> None:
+    def set_blocked_links(self, links: Collection[tuple[AgentId, AgentId]]) -> None:
         """Block incoming messages on these links in both directions, and unblock all other links."""
         self._readers, self._statuses = {}, {}
         for agent in self._agents:
@@ -67,13 +67,13 @@ class Dispatcher:
             else:
                 for agent in agents:
                     if messages[0].again and not asks:
-                        agent.keeper.answered(src)
+                        agent.keeper.record_retransmit_answer(src)
                     for message in messages:
                         agent.receive(message)
                     if asks:
-                        agent.asked(messages[-1])
+                        agent.handle_retransmit_request(messages[-1])
                 return
             foreign = any(message.run != self.run for message in messages)
             kind = "foreign-run" if foreign else "forged-sender"
         for agent in agents:
-            agent.reject(kind)
+            agent.count_dropped_message(kind)

@@ -99,8 +99,8 @@ def party(
         public = []
         private: dict[AgentId, list[tuple[AgentId, AgentId, Any]]] = {}
         for group in playing:
-            public.append(group.words())
-            for i, j, told in group.told() if group.spoken.private else ():
+            public.append(group.outgoing_broadcasts())
+            for i, j, told in group.outgoing_direct_messages() if group.spoken.private else ():
                 private.setdefault(homes[j], []).append((i, j, told))
         heard = yield Say(
             (tuple(public), side.body),
@@ -151,9 +151,9 @@ class _Group:
                 if j not in members:
                     self.readers.setdefault(j, []).append(i)
         self._border = sorted({*self._heard, *(i for near in self.readers.values() for i in near)})
-        self._go_on(lambda: next(block))
+        self._advance(lambda: next(block))
 
-    def words(self) -> tuple[object, ...]:
+    def outgoing_broadcasts(self) -> tuple[object, ...]:
         """Return this round's broadcasts for agents in other processes, as the message kind and a tuple of
         (sender, body) pairs.
 
@@ -165,7 +165,7 @@ class _Group:
             return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
         return self.spoken.kind, bodies
 
-    def told(self) -> Iterator[tuple[AgentId, AgentId, object]]:
+    def outgoing_direct_messages(self) -> Iterator[tuple[AgentId, AgentId, object]]:
         """Yield (sender, receiver, body) for each direct message to an agent in another process."""
         for i, say in self.says.items():
             for j, word in say.to.items():
@@ -187,9 +187,9 @@ class _Group:
                     f"round {self._round}: agent {j} sent kind {kind[:64]!r}, expected {self.spoken.kind!r}"
                 )
         self._round += 1
-        self._go_on(lambda: self._block.send(heard))
+        self._advance(lambda: self._block.send(heard))
 
-    def _go_on(self, on: Callable[[], BlockMessages]) -> None:
+    def _advance(self, on: Callable[[], BlockMessages]) -> None:
         try:
             self.spoken = on()
         except StopIteration as stop:

@@ -43,11 +43,11 @@ class Segments:
         ends = np.cumsum(self.sizes).tolist()
         return list(map(slice, [0, *ends], ends))
 
-    def where(self, kept: Flags) -> Segments:
+    def filter_items(self, kept: Flags) -> Segments:
         """Filter every list of this ragged array, keeping the items whose flag in ``kept`` is true."""
         return Segments(self.owner[kept], self.count)
 
-    def only(self, kept: Flags) -> tuple[Segments, Flags]:
+    def select_lists(self, kept: Flags) -> tuple[Segments, Flags]:
         """Select whole lists of this ragged array, using one flag per list in ``kept``. Return the selected
         lists, renumbered from 0, and a mask that picks their items from the flat array.
         """
@@ -58,29 +58,29 @@ class Segments:
         """Return the sum of each list. The default, ``math.fsum``, rounds only once."""
         return np.fromiter(map(by, map(values.tolist().__getitem__, self.slices)), np.float64, self.count)
 
-    def added(self, values: Vector, start: Vector) -> Vector:
+    def sum_left_to_right(self, values: Vector, start: Vector) -> Vector:
         """Return the sum of each list of the ragged array ``values``. The sum of list k begins at
         ``start[k]`` and adds the items from left to right.
         """
-        return self._folded(np.add, values, start)
+        return self._reduce_each_list(np.add, values, start)
 
     def min(self, values: Vector, start: Vector | float = math.inf) -> Vector:
         """Return the minimum of each list of the ragged array ``values``, with ``start`` as the initial
         value.
         """
-        return self._folded(np.minimum, values, start)
+        return self._reduce_each_list(np.minimum, values, start)
 
     def max(self, values: Vector, start: Vector | float = -math.inf) -> Vector:
         """Return the maximum of each list of the ragged array ``values``, with ``start`` as the initial
         value.
         """
-        return self._folded(np.maximum, values, start)
+        return self._reduce_each_list(np.maximum, values, start)
 
     def any(self, flags: Flags) -> Flags:
         """Return, for each list of the ragged boolean array ``flags``, whether any of its items is true."""
         return np.bincount(self.owner[flags], minlength=self.count) > 0
 
-    def _folded(self, operation: np.ufunc, values: Vector, start: Vector | float) -> Vector:
+    def _reduce_each_list(self, operation: np.ufunc, values: Vector, start: Vector | float) -> Vector:
         result = np.full(self.count, start, dtype=np.float64)
         operation.at(result, self.owner, values)
         return result
@@ -106,7 +106,7 @@ class Edges(Segments):
         self.speaker = np.array([number[j] for _, j in self.pairs], dtype=np.intp)
         super().__init__(np.array([number[i] for i, _ in self.pairs], dtype=np.intp), len(hears))
 
-    def heard(self, own: Vector, outside: Sequence[float]) -> Vector:
+    def gather_sender_values(self, own: Vector, outside: Sequence[float]) -> Vector:
         """Return, for each edge, the value that its sender broadcast. ``own`` holds the values of the group's
         agents, and ``outside`` those of the senders outside the group.
         """

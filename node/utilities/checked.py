@@ -52,11 +52,11 @@ class GradientChecker:
         """
         g = self._gradient(x)
         if self._last is not None:
-            self._compare(*self._last, x, g)
+            self._check_curvature_between(*self._last, x, g)
         self._last = x, g
         return g
 
-    def around(self, x: Vector) -> Vector:
+    def probe_around(self, x: Vector) -> Vector:
         """Return the gradient at x, after probing the curvature in all directions around x.
 
         Raises:
@@ -77,7 +77,7 @@ class GradientChecker:
                 self.gradient(x + NEAR * max(1.0, float(np.abs(x).max())) * direction)
         return g
 
-    def _compare(self, x: Vector, g: Vector, y: Vector, g_y: Vector) -> None:
+    def _check_curvature_between(self, x: Vector, g: Vector, y: Vector, g_y: Vector) -> None:
         lowest, highest = self._curvature
         way, drop = y - x, g - g_y
         if not way.any():

@@ -111,7 +111,7 @@ class Custom:
         Raises:
             NotFinite: if the value is not a finite number.
         """
-        value = np.asarray(self._call("value", x.copy()), dtype=np.float64)
+        value = np.asarray(self._call_user_method("value", x.copy()), dtype=np.float64)
         if value.size != 1 or not np.isfinite(value).all():
             raise NotFinite(f"{self._name}: value({shown(x)}) is {value}; expected a finite number")
         return float(value.reshape(()))
@@ -122,7 +122,7 @@ class Custom:
         Raises:
             NotFinite: naming the good, if it is not K finite numbers.
         """
-        return self._vector("gradient", self._call("gradient", x.copy()), x)
+        return self._validate_vector("gradient", self._call_user_method("gradient", x.copy()), x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Solve numerically for the allocation that the agent prefers at this price.
@@ -137,7 +137,7 @@ class Custom:
         """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=np.float64), (self.goods,))
         watch = GradientChecker(self.gradient, self.curvature, self.separable)
-        start, accuracy = self._start(price, ridge), goal(price)
+        start, accuracy = self._initial_demand_guess(price, ridge), goal(price)
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
@@ -151,7 +151,7 @@ class Custom:
         else:
             bounds = float(lowest[0]), float(highest[0])
             x = invert(watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian)
-        g = watch.around(x)
+        g = watch.probe_around(x)
         # Check that the computed demand satisfies the first-order condition. This catches a utility that
         # wrongly claims to be a sum over single goods.
         residual = g - ridge * x - price
@@ -170,7 +170,7 @@ class Custom:
             UtilityError: if the utility violates its interface.
         """
         x = np.zeros(self.goods)
-        g = GradientChecker(self.gradient, self.curvature, self.separable).around(x)
+        g = GradientChecker(self.gradient, self.curvature, self.separable).probe_around(x)
         value = self.value(x)
         for k in range(self.goods):
             for step in (_PROBE, -_PROBE):
@@ -187,16 +187,16 @@ class Custom:
             self._hessian(x)
         self.demand(g)
 
-    def _start(self, price: Vector, ridge: Vector) -> Vector:
+    def _initial_demand_guess(self, price: Vector, ridge: Vector) -> Vector:
         """Return the initial guess for solving for the demand: the result of the user's ``demand`` method if
         there is one, otherwise 0.
         """
         if not self._proposes:
             return np.zeros(self.goods)
-        return self._vector("demand", self._call("demand", price.copy(), ridge.copy()), price)
+        return self._validate_vector("demand", self._call_user_method("demand", price.copy(), ridge.copy()), price)
 
     def _hessian_of(self, x: Vector) -> Matrix:
-        h = np.array(self._call("hessian", x.copy()), dtype=np.float64)
+        h = np.array(self._call_user_method("hessian", x.copy()), dtype=np.float64)
         if h.size != self.goods**2 or not np.isfinite(h).all():
             raise NotFinite(
                 f"{self._name}: hessian({shown(x)}) is {h.tolist()}; "
@@ -205,12 +205,12 @@ class Custom:
         h = h.reshape(self.goods, self.goods)
         return np.asarray(0.5 * (h + h.T))
 
-    def _call(self, method: str, *arguments: Vector) -> object:
+    def _call_user_method(self, method: str, *arguments: Vector) -> object:
         # Suppress NumPy's warnings, because callers detect overflow from the result.
         with np.errstate(all="ignore"):
             return getattr(self._user, method)(*arguments)
 
-    def _vector(self, method: str, result: object, argument: Vector) -> Vector:
+    def _validate_vector(self, method: str, result: object, argument: Vector) -> Vector:
         """Validate the result of a user's method and copy it to a float64 array with one entry per good."""
         v = np.array(result, dtype=np.float64)
         if v.size != self.goods or v.ndim > 1:

@@ -53,7 +53,7 @@ class UtilityBatch:
         self._sigma = np.array([v.sigma for _, v in quadratic]).reshape(shape)
 
     @classmethod
-    def _of_joined(cls, joined: Quadratic, agents: int) -> UtilityBatch:
+    def _from_joined_quadratics(cls, joined: Quadratic, agents: int) -> UtilityBatch:
         """Create a batch from the result of ``_join_quadratics``."""
         self = cls.__new__(cls)
         self._others, self._rows = [], np.s_[:]

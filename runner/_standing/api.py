@@ -43,7 +43,7 @@ class StandingAgent:
         self._unread: deque[Decision] = deque(maxlen=_BACKLOG)
         self._dropped = 0
         self._changed = asyncio.Event()
-        self._service = AgentService(_network, _settings, _pool, _ledger, self._add)
+        self._service = AgentService(_network, _settings, _pool, _ledger, self._queue_decision)
         self._service.stopped.add_done_callback(lambda _: self._changed.set())
 
     @property
@@ -93,7 +93,7 @@ class StandingAgent:
                 self._changed.clear()
                 await self._changed.wait()
 
-    def _add(self, decision: Decision) -> None:
+    def _queue_decision(self, decision: Decision) -> None:
         self._dropped += len(self._unread) == _BACKLOG
         self._unread.append(decision)
         self._changed.set()

@@ -46,13 +46,13 @@ class Devices:
         """Whether any device is attached, in which case the agent must wait for its acknowledgements."""
         return bool(self._held)
 
-    def offer(self, schedule: Schedule) -> None:
+    def queue_schedule(self, schedule: Schedule) -> None:
         """Queue a schedule for the callback, replacing one that is still waiting."""
         if self._waiting.full():
             self._waiting.get_nowait()
         self._waiting.put_nowait(schedule)
 
-    def receive(self, payload: bytes) -> None:
+    def receive_acknowledgement(self, payload: bytes) -> None:
         """Handle an acknowledgement that arrived over MQTT."""
         try:
             if "mqtt" not in self._held:
@@ -62,16 +62,16 @@ class Devices:
             self._on_problem("schedule/ack", str(error))
         else:
             self._on_problem("schedule/ack", None)
-            self._record("mqtt", name)
+            self._record_acknowledgement("mqtt", name)
 
-    async def call_back(self) -> None:
+    async def deliver_schedules(self) -> None:
         """Pass queued schedules to the callback, one at a time, until cancelled."""
         while self._callback is not None:
             schedule = await self._waiting.get()
-            if schedule.id == self._held["callback"] or await self._apply(self._callback, schedule):
-                self._record("callback", schedule.id)
+            if schedule.id == self._held["callback"] or await self._invoke_callback(self._callback, schedule):
+                self._record_acknowledgement("callback", schedule.id)
 
-    async def _apply(self, callback: Callable[[Schedule], object], schedule: Schedule) -> bool:
+    async def _invoke_callback(self, callback: Callable[[Schedule], object], schedule: Schedule) -> bool:
         """Pass a schedule to the owner's callback, and return whether the call succeeded. After a failure,
         the member offers the schedule again.
         """
@@ -86,7 +86,7 @@ class Devices:
         self._on_problem("on_schedule", problem)
         return problem is None
 
-    def _record(self, device: str, name: str) -> None:
+    def _record_acknowledgement(self, device: str, name: str) -> None:
         self._held[device] = name
         if all(held == name for held in self._held.values()):
             self._acknowledge(name)

@@ -27,7 +27,7 @@ class _FixedGate(Gate):
     outage, a new attempt connects sooner than a long-pending one, because TCP retries slowly.
     """
 
-    def took(self, seconds: float) -> None:
+    def adapt_timeout(self, seconds: float) -> None:
         """Ignore the duration of the last connection attempt, so that the timeout stays fixed."""
 
 
@@ -80,7 +80,7 @@ class BrokerLink(Connection):
                 )
                 if not transient and not self.attempted.is_set():
                     raise UserError(str(error)) from None
-                self._failed(str(error))
+                self._on_failure(str(error))
                 if not transient:
                     await asyncio.sleep(_RETRY)
 
@@ -125,15 +125,15 @@ class BrokerLink(Connection):
         keeping = asyncio.create_task(
             self.keep(
                 (),
-                self._opened,
+                self._on_connected,
                 patient=self.attempted.is_set(),
-                on_loss=self._failed,
-                on_unstable=self._failed,
+                on_loss=self._on_failure,
+                on_unstable=self._on_failure,
                 gate=_FixedGate(),
             )
         )
         try:
-            while await self._probe():
+            while await self._broker_responds():
                 self._heard = False
                 await asyncio.wait({keeping}, timeout=_SILENCE)
                 if keeping.done():
@@ -143,13 +143,13 @@ class BrokerLink(Connection):
             await asyncio.gather(keeping, return_exceptions=True)
         silent, self._transport = self._transport, None
         self.losses += 1
-        self._failed(f"{self._address}: no answer within {_SILENCE:g} s")
+        self._on_failure(f"{self._address}: no answer within {_SILENCE:g} s")
         if silent is not None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_SILENCE / 50):
                     await silent.close()
 
-    async def _probe(self) -> bool:
+    async def _broker_responds(self) -> bool:
         """Test whether a silent broker still responds, by repeating a subscription. Return False only if
         the connection is open and no answer arrives.
         """
@@ -185,10 +185,10 @@ class BrokerLink(Connection):
         problems = await asyncio.gather(*(request(topic) for topic in wanted if topic not in granted))
         return next(filter(None, problems), None)
 
-    def _opened(self) -> None:
+    def _on_connected(self) -> None:
         self._subscribed, self._fresh = set(), True
         self._outdated.set()
 
-    def _failed(self, reason: str) -> None:
+    def _on_failure(self, reason: str) -> None:
         self._on_problem(f"{reason}; trying again")
         self.attempted.set()

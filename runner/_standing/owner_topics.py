@@ -77,7 +77,7 @@ class OwnerTopics:
                 try:
                     self._set_input(messages.parse_input(self._inputs.popleft()))
                 except ValueError as error:
-                    self.prepare_answer()(accepted=False, error=str(error)[:500])
+                    self.make_input_replier()(accepted=False, error=str(error)[:500])
                 await asyncio.sleep(_INPUT_PAUSE)
             self._input_arrived.clear()
 
@@ -88,7 +88,7 @@ class OwnerTopics:
         self._online = True
         self._connection.publish(self._topics.availability, ONLINE, retain=True)
 
-    def prepare_answer(self) -> Callable[..., None]:
+    def make_input_replier(self) -> Callable[..., None]:
         """Return a function that publishes the reply to the owner's newest input. The function takes the
         reply's fields as keyword arguments.
 
@@ -99,13 +99,13 @@ class OwnerTopics:
         def answer(**fields: object) -> None:
             if position > self._answered:
                 self._answered = position
-                self._retain(self._topics.input, {**fields, "skipped": self._skipped})
+                self._publish_retained(self._topics.input, {**fields, "skipped": self._skipped})
 
         return answer
 
     def publish_problems(self, problems: Mapping[str, str]) -> None:
         """Publish the agent's current problems."""
-        self._retain(self._topics.problems, {"problems": dict(problems)})
+        self._publish_retained(self._topics.problems, {"problems": dict(problems)})
 
     def publish_decision(self, decision: Decision) -> None:
         """Publish a decision as a retained message. A decision that was confirmed late is published
@@ -115,7 +115,7 @@ class OwnerTopics:
         if decision.late:
             self._connection.publish(self._topics.decision, messages.encode(data))
         else:
-            self._retain(self._topics.decision, data)
+            self._publish_retained(self._topics.decision, data)
         if self._online:
             # Repeat the "online" message. On NATS, a client that subscribes while a retained message is being
             # stored never receives that message.
@@ -125,9 +125,9 @@ class OwnerTopics:
         """Publish a schedule of usage limits. From then on, also publish the current limit whenever it
         changes.
         """
-        self._retain(self._topics.schedule, messages.schedule_data(schedule))
+        self._publish_retained(self._topics.schedule, messages.schedule_data(schedule))
         self._schedule = schedule
-        self._follow(schedule)
+        self._track_current_limit(schedule)
 
     def close(self) -> None:
         """Publish the lowest usage limit in the rest of the schedule, and announce that the agent is
@@ -142,21 +142,21 @@ class OwnerTopics:
         self._online = False
         self._connection.publish(self._topics.availability, OFFLINE, retain=True)
 
-    def _follow(self, schedule: Schedule) -> None:
+    def _track_current_limit(self, schedule: Schedule) -> None:
         """Publish the schedule's current limit, and set a timer for the next change of that limit."""
         if self._limit_timer is not None:
             self._limit_timer.cancel()
         now = time.time()
         self._publish_limit(schedule.limit_at(now))
         delay = min(max(schedule.next_change(now) - now, 0.001), _CLOCK_CHECK)
-        self._limit_timer = asyncio.get_running_loop().call_later(delay, self._follow, schedule)
+        self._limit_timer = asyncio.get_running_loop().call_later(delay, self._track_current_limit, schedule)
 
     def _publish_limit(self, limit: tuple[float, ...]) -> None:
         # Publish the limit only if it has changed, because some chargers write every limit that they receive
         # to flash memory.
         if messages.encode(value := messages.unwrap(limit)) != self._retained.get(self._topics.limit):
-            self._retain(self._topics.limit, value)
+            self._publish_retained(self._topics.limit, value)
 
-    def _retain(self, topic: str, data: object) -> None:
+    def _publish_retained(self, topic: str, data: object) -> None:
         self._retained[topic] = payload = messages.encode(data)
         self._connection.publish(topic, payload, retain=True)

@@ -79,15 +79,15 @@ class AgentService:
         self._timer_deadline, self._timer_outdated = 0.0, False
         self._fallback_report = b""
         self._writer = WriterThread()
-        self._links = self._make_links()
+        self._links = self._create_broker_links()
         self._devices = Devices(
             settings.on_schedule,
             settings.device,
             network.config.interval,
-            lambda name: self._call(self.member.acknowledge, name),
+            lambda name: self._run_member_handler(self.member.acknowledge, name),
             self._set_problem,
         )
-        self._owner = OwnerTopics(self._topics, self._links[-1], self.set_input, self._devices.receive)
+        self._owner = OwnerTopics(self._topics, self._links[-1], self.set_input, self._devices.receive_acknowledgement)
         self.member: Member = Member(
             network.config,
             settings.member,
@@ -98,7 +98,7 @@ class AgentService:
             on_schedule=self._send_schedule,
             on_decision=self._send_decision,
             on_problem=self._set_problem,
-            submit=lambda job, done: self._writer.submit(job, partial(self._call, done)),
+            submit=lambda job, done: self._writer.submit(job, partial(self._run_member_handler, done)),
         )
 
     async def start(self, version: tuple[int, ...]) -> None:
@@ -108,7 +108,7 @@ class AgentService:
         Args:
             version: the ``file_version`` of the network file from before it was read.
         """
-        work = [self._devices.call_back(), self._owner.process_inputs(), self._watch_file(version)]
+        work = [self._devices.deliver_schedules(), self._owner.process_inputs(), self._watch_file(version)]
         for link in self._links:
             work += [link.stay_connected(), link.stay_subscribed()]
         self._tasks = [asyncio.create_task(each) for each in (*work, self._wait_for_brokers())]
@@ -122,7 +122,7 @@ class AgentService:
     async def close(self) -> None:
         """Stop deciding, finish the pending ledger writes and disconnect."""
         try:
-            self._call(self.member.close)
+            self._run_member_handler(self.member.close)
             await self._writer.close()
         finally:
             self._stop(None)
@@ -131,7 +131,7 @@ class AgentService:
 
     def set_input(self, update: Mapping[str, object]) -> int:
         """Apply an input, tell the owner, and return the number of the first decision that uses it."""
-        answer = self._owner.prepare_answer()
+        answer = self._owner.make_input_replier()
 
         def confirm(error: BaseException | None) -> None:
             answer(accepted=True, first_decision=first, tag=update.get("tag"), stored=error is None)
@@ -140,7 +140,7 @@ class AgentService:
         self._set_timer()
         return first
 
-    def _make_links(self) -> list[BrokerLink]:
+    def _create_broker_links(self) -> list[BrokerLink]:
         """Return a list of broker connections: first to the network's shared broker, then to the owner's
         own (home) broker if there is one.
         """
@@ -149,8 +149,8 @@ class AgentService:
             client,
             replace(network_address(self._network), user=login.user, password=login.password),
             lambda: [*self.member.subscriptions(), *(() if home else self._owner.subscriptions)],
-            partial(self._call, self._deliver),
-            partial(self._call, self._resume),
+            partial(self._run_member_handler, self._route_message),
+            partial(self._run_member_handler, self._resend_after_reconnect),
             partial(self._set_problem, "broker"),
         )
         if home is None:
@@ -159,7 +159,7 @@ class AgentService:
             client,
             home,
             lambda: self._owner.subscriptions,
-            lambda topic, payload: self._call(self._owner.deliver, topic, payload),
+            lambda topic, payload: self._run_member_handler(self._owner.deliver, topic, payload),
             lambda: self._owner.publish_all(),
             partial(self._set_problem, "home broker"),
         )
@@ -169,14 +169,14 @@ class AgentService:
         for link in self._links:
             await link.attempted.wait()
 
-    def _deliver(self, topic: str, payload: bytes) -> None:
+    def _route_message(self, topic: str, payload: bytes) -> None:
         """Route a message from the network's broker."""
         if self._settings.home is None and topic in self._owner.subscriptions:
             self._owner.deliver(topic, payload)
         else:
             self.member.deliver(topic, payload)
 
-    def _resume(self) -> None:
+    def _resend_after_reconnect(self) -> None:
         """Send what may have been lost while the network's broker was unreachable."""
         if self._settings.home is None:
             self._owner.publish_all()
@@ -184,7 +184,7 @@ class AgentService:
             self._links[0].publish(self._topics.fallback, self._fallback_report, retain=True)
         self.member.reconnected()
 
-    def _call(self, action: Callable[..., object], *arguments: object) -> None:
+    def _run_member_handler(self, action: Callable[..., object], *arguments: object) -> None:
         """Run an event handler that changes the member's state. Then reschedule the timer, since the
         member's next deadline may have changed.
 
@@ -216,7 +216,7 @@ class AgentService:
 
     def _tick(self) -> None:
         self._timer = None
-        self._call(self.member.tick)
+        self._run_member_handler(self.member.tick)
 
     def _check_task(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and task.exception() is not None:
@@ -236,19 +236,19 @@ class AgentService:
 
     def _send_schedule(self, schedule: Schedule) -> None:
         self._owner.publish_schedule(schedule)
-        self._devices.offer(schedule)
+        self._devices.queue_schedule(schedule)
 
     def _send_decision(self, decision: Decision) -> None:
         self._owner.publish_decision(decision)
         self._on_decision(decision)
-        self._report_fallback()
+        self._publish_fallback_share()
 
-    def _report_fallback(self) -> None:
+    def _publish_fallback_share(self) -> None:
         """Publish the largest fallback share that this member may still be using. A fallback share is the
         amount that a member may use when a decision fails. ``vicinal network`` checks this report before
         it raises the share or removes the member.
         """
-        assigned = self._network.config.fallback_of(self._settings.member)
+        assigned = self._network.config.fallback_share_of(self._settings.member)
         share = list(map(max, self.member.reserved, assigned))
         report = messages.encode({"revision": self._network.revision, "fallback": share})
         if report != self._fallback_report and "ledger" not in self.problems:

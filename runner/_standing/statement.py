@@ -72,9 +72,9 @@ class Comparison:
         for name, witness in witnesses.items():
             voters = {member: each for member, each in entries.items() if each.id == name}
             self.shared += len(voters) > 1
-            self.conflicts += [f"decision {name}: {text}" for text in self._compare(voters, witness)]
+            self.conflicts += [f"decision {name}: {text}" for text in self._find_contradictions(voters, witness)]
 
-    def _compare(self, voters: Mapping[str, Decision], witness: str) -> Iterator[str]:
+    def _find_contradictions(self, voters: Mapping[str, Decision], witness: str) -> Iterator[str]:
         """Yield the contradictions among the members' ledger entries for one decision. ``witness`` is a
         member that recorded the decision as confirmed.
         """

@@ -35,7 +35,7 @@ class StudyCheck:
 
 def check_study(study: Study, history: History) -> Iterator[StudyCheck]:
     """Yield the checks that apply to this network."""
-    if study.network.config.size:
+    if study.network.config.resource_count:
         yield _check_capacity(study)
     yield _check_agreement(history)
     if not np.isnan(history.imbalances).all():
@@ -51,10 +51,10 @@ def check_study(study: Study, history: History) -> Iterator[StudyCheck]:
 
 def _check_capacity(study: Study) -> StudyCheck:
     config = study.network.config
-    pools = [math.fsum(shares) for shares in zip(*map(config.fallback_of, study.members), strict=True)]
+    pools = [math.fsum(shares) for shares in zip(*map(config.fallback_share_of, study.members), strict=True)]
     loads = [peak / pool if pool else peak and math.inf for peak, pool in zip(study.peak, pools, strict=True)]
     k = int(np.argmax(loads))
-    resource = f" of {config.resources[k]}" if config.size > 1 else ""
+    resource = f" of {config.resources[k]}" if config.resource_count > 1 else ""
     text = f"the devices' limits{resource} peaked at {study.peak[k]:.12g} of {pools[k]:.12g}"
     return StudyCheck("capacity", loads[k] <= 1 + _ROUNDING, text)
 
@@ -113,4 +113,4 @@ def _check_demands(study: Study, history: History) -> StudyCheck:
 
 
 def _format_start(study: Study, k: int) -> str:
-    return f"at {study.locate(study.numbers[k]):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
+    return f"at {study.interval_start(study.numbers[k]):%Y-%m-%d %H:%M:%S}".removesuffix(":00")

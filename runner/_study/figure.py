@@ -38,10 +38,10 @@ def draw_study(study: Study, history: History, path: Path) -> None:
         OSError: if the file cannot be written.
     """
     config = study.network.config
-    if config.size:
+    if config.resource_count:
         # If not all resources fit in the figure, show those that had a positive price for longest.
         shown = sorted(np.argsort(-(history.prices > 0).sum(axis=0), kind="stable")[:_MOST_PANELS].tolist())
-        heights, omitted = [2.4, 1.1] * len(shown), config.size - len(shown)
+        heights, omitted = [2.4, 1.1] * len(shown), config.resource_count - len(shown)
     else:
         names = _select_outcomes(history)
         heights, omitted = [1.7] * max(len(names), 1), len(history.outcomes) - len(names)
@@ -49,15 +49,15 @@ def draw_study(study: Study, history: History, path: Path) -> None:
     with canvas.page(path, (canvas.WIDTH, sum(heights) + 1.1), style) as figure:
         panels = figure.subplots(len(heights), sharex=True, squeeze=False, height_ratios=heights)[:, 0]
         plot = _StudyPlot(study, history)
-        if config.size:
+        if config.resource_count:
             for k, above, below in zip(shown, panels[::2], panels[1::2], strict=True):
                 plot.draw_limits(above, k)
                 plot.draw_price(below, k)
         else:
             for name, axes in zip(names, panels, strict=False):
                 plot.draw_outcome(axes, name)
-        plot.finish(figure, list(panels))
-        more = f" ({omitted} more {'resources' if config.size else 'outcomes'} not shown)" if omitted else ""
+        plot.annotate_time_axis(figure, list(panels))
+        more = f" ({omitted} more {'resources' if config.resource_count else 'outcomes'} not shown)" if omitted else ""
         title = f"{config.name}: {len(study.numbers):,} decisions, one every {config.interval:g} s{more}"
         figure.suptitle(title, x=0.01, ha="left", fontweight="bold")
 
@@ -79,7 +79,7 @@ class _StudyPlot:
         self._study, self._history = study, history
         self._dates = importlib.import_module("matplotlib.dates")
         numbers = np.arange(study.numbers.start, study.numbers.stop + 1)
-        self._edges = self._dates.date2num(study.locate(0)) + numbers * study.network.config.interval / 86_400
+        self._edges = self._dates.date2num(study.interval_start(0)) + numbers * study.network.config.interval / 86_400
         sizes = study.limit_hours.sum(axis=1)
         named = sorted(np.argsort(-sizes, kind="stable")[: len(_COLOURS)].tolist())
         self._colours: dict[int, str] = dict(zip(named, _COLOURS, strict=False))
@@ -104,7 +104,7 @@ class _StudyPlot:
             capacity, color="black", linestyle=canvas.DASHES[1], linewidth=1.2
         )
         axes.set(ylabel="share", ylim=(0, 1.08 * max(capacity, base.max()) or 1))
-        if config.size > 1 or config.resources[0] != "good-0":
+        if config.resource_count > 1 or config.resources[0] != "good-0":
             axes.set_title(config.resources[resource])
 
     def draw_price(self, axes: Axes, resource: int) -> None:
@@ -132,7 +132,7 @@ class _StudyPlot:
             line = self._draw_line(axes, values[:, k], color=colour, linestyle=dashes, linewidth=1.4)
             self._legend[self._study.members[k]] = line
 
-    def finish(self, figure: Figure, panels: Sequence[Axes]) -> None:
+    def annotate_time_axis(self, figure: Figure, panels: Sequence[Axes]) -> None:
         """Mark the time intervals whose decision was not confirmed by every member. Then label the time
         axis and add the legend.
         """
@@ -142,7 +142,7 @@ class _StudyPlot:
             self._legend["not confirmed by all"] = axes.broken_barh(
                 spans, (0, 1), transform=axes.get_xaxis_transform(), color="#dddddd", zorder=0
             )
-        start = self._study.locate(self._study.numbers.start)
+        start = self._study.interval_start(self._study.numbers.start)
         locator = self._dates.AutoDateLocator(tz=start.tzinfo)
         panels[-1].xaxis.set_major_locator(locator)
         panels[-1].xaxis.set_major_formatter(

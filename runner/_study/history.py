@@ -39,10 +39,10 @@ class History:
     """
 
     def __init__(self, study: Study) -> None:
-        self._step, self._pooled = study.network.config.step, study.network.config.size > 0
+        self._step, self._pooled = study.network.config.step, study.network.config.resource_count > 0
         count, self._columns = len(study.numbers), {member: k for k, member in enumerate(study.members)}
         self.confirmed = np.zeros((count, len(self._columns)), dtype=bool)
-        self.prices = np.full((count, study.network.config.size), np.nan)
+        self.prices = np.full((count, study.network.config.resource_count), np.nan)
         self.outcomes: dict[str, NDArray[np.float64]] = defaultdict(
             lambda: np.full(self.confirmed.shape, np.nan)
         )
@@ -54,9 +54,9 @@ class History:
         with open_ledgers([study.folder / member for member in study.members]) as ledgers:
             self.statement = Statement(ledgers)
             for number, entries in itertools.groupby(self.statement.read(), lambda entry: entry[1].number):
-                self._add(number - study.numbers.start, dict(entries))
+                self._add_interval(number - study.numbers.start, dict(entries))
 
-    def _add(self, k: int, entries: Mapping[str, Decision]) -> None:
+    def _add_interval(self, k: int, entries: Mapping[str, Decision]) -> None:
         parts: dict[str | None, list[Decision]] = defaultdict(list)
         for member, decision in entries.items():
             parts[decision.id].append(decision)
@@ -70,9 +70,9 @@ class History:
                 self.shortfalls[member] = max(self.shortfalls.get(member, 0.0), shortfall)
         for voters in parts.values():
             if witness := next((each for each in voters if each.status == "confirmed"), None):
-                self._add_part(k, witness, voters)
+                self._add_confirmed_decision(k, witness, voters)
 
-    def _add_part(self, k: int, witness: Decision, voters: list[Decision]) -> None:
+    def _add_confirmed_decision(self, k: int, witness: Decision, voters: list[Decision]) -> None:
         """Record one confirmed decision of time interval ``k``. ``voters`` holds every member's ledger
         entry for that decision, and ``witness`` is one of those entries with the status "confirmed".
         """

@@ -59,7 +59,7 @@ class Study:
         """The names of the members, in the order in which the study's arrays index them."""
         return list(self.network.graph)
 
-    def locate(self, number: int) -> datetime:
+    def interval_start(self, number: int) -> datetime:
         """Return the start of an interval, in the table's time zone."""
         return datetime.fromtimestamp(number * self.network.config.interval, UTC).astimezone(self.table.zone)
 
@@ -76,7 +76,7 @@ def select_intervals(config: NetworkConfig, table: InputTable) -> range:
         stop = math.ceil(table.until / config.interval)
     else:
         departure = math.floor(max(table.deadline, 0.0) / config.interval)
-        stop = max(config.number_at(table.changes[-1].time) + 1, departure) + 1
+        stop = max(config.decision_number_at(table.changes[-1].time) + 1, departure) + 1
     if (stop - first) * len(config.neighbours) > MOST_ENTRIES:
         raise UserError(
             f"the table spans {stop - first:,} intervals of {config.interval:g} s for "
@@ -104,7 +104,7 @@ def simulate(
         UserError: if a ledger cannot be stored.
     """
     config, interval = network.config, network.config.interval
-    limits = np.zeros((len(numbers), len(table.pools), config.size))
+    limits = np.zeros((len(numbers), len(table.pools), config.resource_count))
     complete = np.ones(len(numbers), dtype=bool)
     # A member that has just started skips the decision in progress. Start the members early, so that they
     # take part in the first decision of the simulated period.
@@ -119,7 +119,7 @@ def simulate(
             if k + 1 < len(numbers):
                 complete[k + 1] = agents.stayed
             if k >= 0:
-                limits[k] = [site.device.limit or (0.0,) * config.size for site in world.sites.values()]
+                limits[k] = [site.device.limit or (0.0,) * config.resource_count for site in world.sites.values()]
                 advance()
         for member, site in world.sites.items():
             try:
@@ -174,7 +174,7 @@ class _Meter:
 
     def __init__(self, world: VirtualStandingNetwork, numbers: range) -> None:
         self._world, self._end = world, numbers.stop * world.config.interval
-        zero = np.zeros(world.config.size)
+        zero = np.zeros(world.config.resource_count)
         self._hours = dict.fromkeys(world.sites, zero)
         self._since = dict.fromkeys(world.sites, (numbers.start * world.config.interval, zero))
         world.on_limit = lambda member, limit: self._record(member, world.now, limit)

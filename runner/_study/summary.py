@@ -59,8 +59,8 @@ def summarise(study: Study, history: History) -> StudySummary:
         "format": FORMAT,
         "network": config.name,
         "mechanism": study.network.spec.mechanism.name,
-        "start": study.locate(study.numbers.start).isoformat(),
-        "end": study.locate(study.numbers.stop).isoformat(),
+        "start": study.interval_start(study.numbers.start).isoformat(),
+        "end": study.interval_start(study.numbers.stop).isoformat(),
         "interval": config.interval,
         "decisions": len(study.numbers),
         "members": {member: _describe_member(study, history, k) for k, member in enumerate(study.members)},
@@ -77,12 +77,12 @@ def _describe_member(study: Study, history: History, column: int) -> dict[str, A
     found["offline"] = len(study.numbers) - totals.confirmed - totals.unconfirmed - totals.fallback
     found["resources"] = {
         name: {
-            "fallback": config.fallback_of(member)[k],
+            "fallback": config.fallback_share_of(member)[k],
             "peak_limit": float(study.limits[:, column, k].max()),
             "limit_hours": float(study.limit_hours[column, k]),
         }
         for k, name in enumerate(config.resources)
-        if config.fallback_of(member)[k] or name in study.network.adapter.list_resources(member)
+        if config.fallback_share_of(member)[k] or name in study.network.adapter.list_resources(member)
     }
     means = {name: _mean(values[:, column]) for name, values in history.outcomes.items() if name != PAYMENT}
     found["mean_outcome"] = {name: mean for name, mean in means.items() if mean is not None}

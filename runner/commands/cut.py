@@ -97,7 +97,7 @@ def _neighbours(where: Path, project: bool) -> dict[str, set[str]]:
     from vicinal.topologies import load_scenario
 
     if project and (where / _settings.FILE).exists():
-        loaded, _ = _settings.SetupSettings.read(where).load(where)
+        loaded, _ = _settings.SetupSettings.read(where).load_scenario_and_plan(where)
     else:
         loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
     graph = loaded.graph
@@ -128,7 +128,7 @@ def _service(project: Path, agent: str) -> str:
     from vicinal.runner.commands.compose import _settings
 
     if (project / _settings.FILE).exists():
-        _, plan = _settings.SetupSettings.read(project).load(project)
+        _, plan = _settings.SetupSettings.read(project).load_scenario_and_plan(project)
         for seat in plan.seats:
             if agent in seat.agents:
                 return seat.service

@@ -212,7 +212,7 @@ async def _hear(
         try:
             await _until(ended, must_go_on, beside, watch, patience)
         except asyncio.CancelledError:
-            if words := watch.dead():
+            if words := watch.describe_disconnected():
                 # The run was cancelled, possibly because an agent disconnected without a result. Raise an
                 # error that names the agent.
                 raise RunFailed(words) from None
@@ -294,8 +294,8 @@ async def _until(
             for lost, task in must_go_on.items():
                 if task.done():
                     raise RunFailed(f"{lost}: {task.exception()}") from task.exception()
-            if waiting.is_over(watch.moved):
-                raise RunFailed(f"no progress for {patience:g} s: {watch.stuck()}")
+            if waiting.has_expired(watch.moved):
+                raise RunFailed(f"no progress for {patience:g} s: {watch.describe_stall()}")
     finally:
         await _cancelled(ending)
 

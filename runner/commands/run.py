@@ -162,12 +162,12 @@ def _fork_ahead(
 
     spec, agents = loaded.spec, len(loaded.agents)
     life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
-    server.prepare([life.partition(":")[0], module_of(spec.broker.client)])
+    server.configure([life.partition(":")[0], module_of(spec.broker.client)])
     # Fork the agents' processes in advance only with the embedded broker. An external broker must pass a
     # delivery test before any agent process starts.
     if agents <= _AHEAD and arguments.hosts is None and not (arguments.broker or spec.broker.url):
         open_files.allow(agents, agents)
-        server.lines(agents)
+        server.control_sockets(agents)
 
 
 def _play(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:

@@ -46,7 +46,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
         if section != "learning" or loaded.family.takes_learning:
             lines += ["", f"[{section}]", *_entries(resolved[section])]
     lines += _forecast(loaded)
-    private = {i: loaded.environment.described(loaded.utilities[i]) for i in loaded.agents[:_OWN_SHOWN]}
+    private = {i: loaded.environment.describe_private_input(loaded.utilities[i]) for i in loaded.agents[:_OWN_SHOWN]}
     lines += [
         "",
         *dict.fromkeys(title for title, _ in private.values()),
@@ -83,7 +83,7 @@ def _forecast(loaded: LoadedScenario) -> list[str]:
     """Format what the mechanism predicts about a scenario before running it, such as a reason why it cannot
     run. Return no lines if the mechanism has no such pre-run check; most have none.
     """
-    seen = loaded.family.forecast(loaded.game(), thorough=True)
+    seen = loaded.family.precheck_game(loaded.game(), thorough=True)
     if seen is None:
         return []
     if seen.refuse is not None:

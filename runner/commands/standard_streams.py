@@ -85,16 +85,16 @@ class _Stream:
                 self._stream.write(plain(text, self._stream.encoding or error.encoding))
                 return len(text)
         except OSError as error:
-            self._failed(error)
+            self._on_write_error(error)
             return len(text)
 
     def flush(self) -> None:
         try:
             self._stream.flush()
         except OSError as error:
-            self._failed(error)
+            self._on_write_error(error)
 
-    def _failed(self, error: OSError) -> None:
+    def _on_write_error(self, error: OSError) -> None:
         """Discard buffered and future output after a write error."""
         _let_go(self._stream)
 
@@ -109,8 +109,8 @@ class _LossyStream(_Stream):
 class _RaisingStream(_Stream):
     """A stream that raises ``ReaderLeft`` or ``OutputLost`` on a write error."""
 
-    def _failed(self, error: OSError) -> None:
-        super()._failed(error)
+    def _on_write_error(self, error: OSError) -> None:
+        super()._on_write_error(error)
         if isinstance(error, BrokenPipeError):
             raise ReaderLeft from error
         raise OutputLost(error.strerror or str(error)) from error

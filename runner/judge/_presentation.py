@@ -114,7 +114,7 @@ def _compute_utilities(
     amounts = numbers.get(outcome.allocation.key, {})
     try:
         with np.errstate(all="ignore"):
-            values = loaded.environment.worth(loaded.game(), {i: x for i, x in amounts.items() if x})
+            values = loaded.environment.utilities_of_allocation(loaded.game(), {i: x for i, x in amounts.items() if x})
     except (NotImplementedError, ValueError, ArithmeticError):
         # Either the environment defines no utility functions, or a failed run ended with allocations outside
         # their domain.

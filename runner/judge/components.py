@@ -36,7 +36,7 @@ class MembershipLog:
     accounts: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     @property
-    def gone(self) -> dict[str, float]:
+    def departure_times(self) -> dict[str, float]:
         """The departure time of each agent that left or died."""
         return {**self.died, **self.left}
 

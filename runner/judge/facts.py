@@ -133,7 +133,7 @@ def gather(
     roll = ended.roll
     synchrony = str(loaded.spec.synchrony.mode)
     free = synchrony == "free"
-    standing = current(ended.reports, roll.gone)
+    standing = current(ended.reports, roll.departure_times)
     if not free:
         for i, report in standing.items():
             if (report["result"] or {}).get("stopped") is not None:
@@ -144,7 +144,7 @@ def gather(
                     "expected the scenario that the agents run"
                 )
     parts = components_of(standing, loaded.graph.edges, free=free)
-    if missing := [i for i in loaded.agents if i not in standing and i not in roll.gone]:
+    if missing := [i for i in loaded.agents if i not in standing and i not in roll.departure_times]:
         raise RunFailed(f"agent {missing[0]} sent no final report")
     with_result = [part for part in parts if part.stranded is None]
     if not with_result:

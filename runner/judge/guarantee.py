@@ -28,7 +28,7 @@ def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str,
     Raises:
         UserError: if the run is refused.
     """
-    seen = loaded.family.forecast(loaded.game())
+    seen = loaded.family.precheck_game(loaded.game())
     if seen is None:
         return {}
     if seen.refuse is not None:

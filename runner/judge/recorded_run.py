@@ -171,7 +171,7 @@ def _record(directory: Path, loaded: LoadedScenario) -> Record:
     if loaded.spec.record.every and not (directory / "telemetry.parquet").exists():
         parts = directory / "telemetry"
         if not parts.is_dir():
-            if loaded.family.silent(loaded.contract()) and not len(found):
+            if loaded.family.may_skip_measurements(loaded.contract()) and not len(found):
                 return found
             raise UserError(f"{directory / 'telemetry.parquet'}: missing; expected the record of the run")
     return found

@@ -52,7 +52,7 @@ class KillableBroker:
     @property
     def running(self) -> bool:
         """Whether the broker process exists."""
-        return self._server() is not None
+        return self._find_broker_process() is not None
 
     @property
     def pid(self) -> int:
@@ -61,11 +61,11 @@ class KillableBroker:
         Raises:
             ProcessLookupError: if the broker is not running.
         """
-        if (server := self._server()) is None:
+        if (server := self._find_broker_process()) is None:
             raise ProcessLookupError
         return server
 
-    async def keep(
+    async def restart_when_killed(
         self, revival: Callable[[], Awaitable[bool]], journal: Journal, warn: Callable[[str], None]
     ) -> None:
         """Restart the broker each time it is killed, until this task is cancelled. Before each restart, await
@@ -75,12 +75,12 @@ class KillableBroker:
             await asyncio.sleep(LOOK_EVERY)
             if any(one.pid == self._shell and one.state == "T" for one in _processes()):
                 warn("the broker was killed and is restarting")
-                journal.note("down", "the broker is down")
+                journal.log_event("down", "the broker is down")
                 await revival()
                 os.kill(self._shell, signal.SIGCONT)
-                journal.note("back", "the broker is back")
+                journal.log_event("back", "the broker is back")
 
-    def _server(self) -> int | None:
+    def _find_broker_process(self) -> int | None:
         children = (one for one in _processes() if one.parent == self._shell)
         return next((one.pid for one in children if one.name == "mosquitto"), None)
 

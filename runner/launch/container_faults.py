@@ -47,7 +47,7 @@ class FaultEndpoints:
     key: str
     broker: bool
 
-    def context(self) -> ssl.SSLContext:
+    def create_tls_context(self) -> ssl.SSLContext:
         """Create the server-side TLS context.
 
         Raises:
@@ -85,25 +85,25 @@ async def play(
         moved: called on progress that the agents do not report themselves.
     """
     reach = FaultEndpoints(**told)
-    targets = Targets(reach.shares, lambda host: chaos.revival(host), journal, warn, moved)
-    chaos = Chaos(loaded, reach.broker, reach.shares, {}, warn, journal.fault, targets.kill)
+    targets = Targets(reach.shares, lambda host: chaos.wait_for_host_restart(host), journal, warn, moved)
+    chaos = Chaos(loaded, reach.broker, reach.shares, {}, warn, journal.log_fault, targets.kill)
     async with AsyncExitStack() as stack:
-        context = reach.context()
-        await chaos.interpose(stack, broker, host=reach.host, port=reach.proxy, context=context)
-        server = await asyncio.start_server(targets.arrive, reach.host, reach.line, ssl=context)
+        context = reach.create_tls_context()
+        await chaos.start_proxy_if_needed(stack, broker, host=reach.host, port=reach.proxy, context=context)
+        server = await asyncio.start_server(targets.accept_connection, reach.host, reach.line, ssl=context)
         stack.callback(server.close)
         async with asyncio.TaskGroup() as group:
-            group.create_task(targets.keep(), name="fault-targets")
+            group.create_task(targets.serve_connections(), name="fault-targets")
             if reach.broker:
                 beside = KillableBroker()
-                chaos.take_broker(beside)
-                group.create_task(beside.keep(chaos.before_broker, journal, warn), name="broker-beside")
+                chaos.set_broker(beside)
+                group.create_task(beside.restart_when_killed(chaos.wait_for_broker_restart, journal, warn), name="broker-beside")
             listening()
             await targets.all_forked.wait()
             for host in range(len(reach.shares)):
-                if host not in chaos.late:
+                if host not in chaos.late_hosts:
                     targets.start(host)
-            chaos.begin(stack, targets, set(), _lost, targets.start)
+            chaos.start_injecting(stack, targets, set(), _lost, targets.start)
 
 
 def standstill_of(loaded: LoadedScenario) -> float:

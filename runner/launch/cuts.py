@@ -63,7 +63,7 @@ class Cuts:
         self._warn, self._said = warn, ""
         self._directory, self._tell, self._journal = directory, tell, journal
 
-    def look(self) -> None:
+    def forward_changes(self) -> None:
         """Read ``cuts.json``. If the list of cut links has changed, log each change and send the new list to
         the agents.
         """
@@ -78,6 +78,6 @@ class Cuts:
             return
         for kind, changed in (("cut", set(links) - set(self.links)), ("heal", set(self.links) - set(links))):
             for i, j in sorted(changed):
-                self._journal.note(kind, f"{kind} {i} to {j}", [i, j])
+                self._journal.log_event(kind, f"{kind} {i} to {j}", [i, j])
         self.links = links
         self._tell(links)

@@ -53,15 +53,15 @@ class Targets:
         self._writers: dict[int, asyncio.StreamWriter] = {}
         self._arrived: asyncio.Queue[Line] = asyncio.Queue()
 
-    def arrive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Queue a new control connection from an agent process. The ``keep`` method then serves it."""
+    def accept_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Queue a new control connection from an agent process. The ``serve_connections`` method then serves it."""
         self._arrived.put_nowait((reader, writer))
 
-    async def keep(self) -> None:
+    async def serve_connections(self) -> None:
         """Serve all control connections until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
-                group.create_task(self._hear(*await self._arrived.get()))
+                group.create_task(self._serve_connection(*await self._arrived.get()))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
         """Tell an agent process in another container to start its agents. The process first deletes the saved
@@ -85,7 +85,7 @@ class Targets:
         """Send a control message to an agent process. It is lost if the process has exited."""
         self._writers[host].write(json.dumps(message).encode() + b"\n")
 
-    async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host = None
         with contextlib.suppress(ConnectionError):  # treat a broken connection as end of file
             while line := await reader.readline():
@@ -95,24 +95,24 @@ class Targets:
                         self._writers[host] = writer
                         self._moved()
                         if self.all_forked.is_set():  # the host's container was restarted
-                            await self._revive(host)
+                            await self._restart_host(host)
                         elif len(self._writers) == len(self._shares):
                             self.all_forked.set()
                     case {"ended": int(code)} if host is not None:
-                        self._ended(host, f"ended by signal {-code}")
-                        await self._revive(host)
+                        self._on_host_exit(host, f"ended by signal {-code}")
+                        await self._restart_host(host)
         writer.close()
         if host is not None and host in self.pids and self._writers[host] is writer:
-            self._ended(host, "ended with its container")
+            self._on_host_exit(host, "ended with its container")
 
-    def _ended(self, host: int, how: str) -> None:
+    def _on_host_exit(self, host: int, how: str) -> None:
         del self.pids[host]
         self._warn(f"agent {self._names(host)} {how}")
-        self._journal.note("down", f"{self._names(host)} {how}", self._shares[host])
+        self._journal.log_event("down", f"{self._names(host)} {how}", self._shares[host])
 
-    async def _revive(self, host: int) -> None:
+    async def _restart_host(self, host: int) -> None:
         self.start(host, await self._revival(host))
-        self._journal.note("back", f"{self._names(host)} restarted", self._shares[host])
+        self._journal.log_event("back", f"{self._names(host)} restarted", self._shares[host])
 
     def _names(self, host: int) -> str:
         share = self._shares[host]

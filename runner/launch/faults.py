@@ -117,7 +117,7 @@ class Chaos:
         self._host_of = {agent: host for host, share in enumerate(shares) for agent in share}
         self._shares = shares
         self._began: float | None = None
-        self.weather = LinkFaultModel(faults, self.clock)
+        self.weather = LinkFaultModel(faults, self.elapsed_seconds)
         self._broker: Server | None = None
         self._hosts: Processes | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -134,21 +134,21 @@ class Chaos:
         check_shares(self._events, shares)
 
     @property
-    def late(self) -> frozenset[int]:
+    def late_hosts(self) -> frozenset[int]:
         """The indices of the agent processes that start late, because their agents are scheduled to join
         during the run.
         """
         return frozenset(self._host_of[agent] for agent in joiners(self._events))
 
-    def clock(self) -> float:
+    def elapsed_seconds(self) -> float:
         """Return the seconds since the agents were started, or a negative number before that."""
         return time.monotonic() - self._began if self._began is not None else -1.0
 
-    def standstill(self) -> float:
+    def stall_seconds(self) -> float:
         """Return the total number of seconds for which the faults may stall the run."""
         return standstill(self._events)
 
-    async def interpose(self, stack: AsyncExitStack, address: Address, **listening: Any) -> Address:
+    async def start_proxy_if_needed(self, stack: AsyncExitStack, address: Address, **listening: Any) -> Address:
         """Return the address that agents should connect to. If the scenario has message faults such as loss
         or delay, start a proxy that injects them and return its address. Otherwise return the broker's.
 
@@ -165,7 +165,7 @@ class Chaos:
         await stack.enter_async_context(self.proxy)
         return self.proxy.address
 
-    def begin(
+    def start_injecting(
         self,
         stack: AsyncExitStack,
         hosts: Processes,
@@ -194,22 +194,22 @@ class Chaos:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         for pid in list(self._stopped):
-            self._continue(pid)
+            self._resume_process(pid)
         if missed := len(self._events) - len(self.done):
             self._warn(f"the run ended before {missed} of its {len(self._events)} faults could happen")
 
     # -- hooks for restarting killed processes ---------------------------------------------------------
 
-    async def before_revival(self, host: int) -> None:
+    async def prepare_host_restart(self, host: int) -> None:
         """Wait until a killed agent process is due to restart. Then delete the saved state of those of its
         agents that a state-loss (``amnesia``) fault has hit.
         """
-        for agent in await self.revival(host):
+        for agent in await self.wait_for_host_restart(host):
             # Delete the agent's saved state in a thread, because the directory may be large.
             if agent in self._stores:
                 await asyncio.to_thread(shutil.rmtree, self._stores[agent], ignore_errors=True)
 
-    async def revival(self, host: int) -> set[str]:
+    async def wait_for_host_restart(self, host: int) -> set[str]:
         """Wait until a killed agent process is due to restart. Return the ids of its agents that must lose
         their saved state, as ``amnesia`` faults specify.
         """
@@ -220,11 +220,11 @@ class Chaos:
             await asyncio.Event().wait()
         return self._to_forget.pop(host, set())
 
-    def take_broker(self, broker: Server) -> None:
+    def set_broker(self, broker: Server) -> None:
         """Set the broker that broker-kill faults apply to."""
         self._broker = broker
 
-    async def before_broker(self) -> bool:
+    async def wait_for_broker_restart(self) -> bool:
         """Wait until the killed broker's scheduled downtime is over. Return True if it should restart with
         its stored messages, and False if the fault erases them.
         """
@@ -238,27 +238,27 @@ class Chaos:
         assert self._hosts is not None
         await self._hosts.all_forked.wait()  # processes must exist before they can be signalled
         for agent, factor in self._faults.slow.items():
-            self._spawn(self._slow(agent, factor), f"slow-{agent}")
+            self._spawn(self._slow_down_agent(agent, factor), f"slow-{agent}")
         for event in self._events:
-            await self._until(event.at)
+            await self._sleep_until(event.at)
             self._happens(event)
-            self._make(event)
-            self.done.append((self.clock(), event))
+            self._inject(event)
+            self.done.append((self.elapsed_seconds(), event))
 
-    async def _until(self, at: float) -> None:
+    async def _sleep_until(self, at: float) -> None:
         """Sleep until ``at`` seconds after the agents were started."""
-        await asyncio.sleep(max(0.0, at - self.clock()))
+        await asyncio.sleep(max(0.0, at - self.elapsed_seconds()))
 
-    def _make(self, event: AnyEvent) -> None:
+    def _inject(self, event: AnyEvent) -> None:
         match event:
             case Crash() | Amnesia():
                 for agent in event.agents:
-                    down = event.seconds if isinstance(event, Crash) else event.down
+                    down = event.downtime if isinstance(event, Crash) else event.down
                     self._kill(agent, down, forget=isinstance(event, Amnesia))
             case Leave():
                 for host in sorted({self._host_of[agent] for agent in event.agents}):
                     own = [agent for agent in event.agents if self._host_of[agent] == host]
-                    self._spawn(self._let_leave(host, own), f"leave-{host}")
+                    self._spawn(self._make_agents_leave(host, own), f"leave-{host}")
             case Join():
                 for agent in event.agents:
                     self._join(self._host_of[agent])
@@ -267,10 +267,10 @@ class Chaos:
                     self._spawn(self._pause(host, event.lasts), f"pause-{host}")
             case Cut():
                 links = frozenset(event.links)
-                self.weather.cut(self.clock() + event.lasts, lambda i, j: (i, j) in links)
+                self.weather.cut(self.elapsed_seconds() + event.lasts, lambda i, j: (i, j) in links)
             case Partition():
                 group = {agent: k for k, members in enumerate(event.groups) for agent in members}
-                until = self.clock() + event.lasts
+                until = self.elapsed_seconds() + event.lasts
                 self.weather.cut(until, lambda i, j: group.get(i) != group.get(j))
             case BrokerKill():
                 self._kill_broker(event)
@@ -292,7 +292,7 @@ class Chaos:
         if (pid := self._pid(host)) is not None:
             self._signal(pid, signal.SIGKILL)
 
-    async def _let_leave(self, host: int, agents: list[str]) -> None:
+    async def _make_agents_leave(self, host: int, agents: list[str]) -> None:
         """Make the given agents leave the run permanently. They all run in the process ``host``. Send SIGTERM
         if that process is running and has no other agents, and a control message otherwise.
 
@@ -332,15 +332,15 @@ class Chaos:
         finally:
             self._stopped[pid] -= 1
             if not self._stopped[pid]:
-                self._continue(pid)
+                self._resume_process(pid)
 
-    async def _slow(self, agent: str, factor: float) -> None:
+    async def _slow_down_agent(self, agent: str, factor: float) -> None:
         """Slow an agent down by pausing its process repeatedly, so that it runs for 1/factor of the time."""
         while True:
             await self._pause(self._host_of[agent], SLOW_PERIOD * (1.0 - 1.0 / factor))
             await asyncio.sleep(SLOW_PERIOD / factor)
 
-    def _continue(self, pid: int) -> None:
+    def _resume_process(self, pid: int) -> None:
         self._stopped.pop(pid, None)
         if self._hosts is not None and pid in self._hosts.pids.values():
             self._signal(pid, signal.SIGCONT)
@@ -364,7 +364,7 @@ def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, ow
     Raises:
         UserError: naming the fault and what it needs.
     """
-    kinds = {event.kind for event in events if not (isinstance(event, Crash) and event.seconds == math.inf)}
+    kinds = {event.kind for event in events if not (isinstance(event, Crash) and event.downtime == math.inf)}
     if (deadly := kinds & {"crash", "amnesia", "broker-kill"}) and not loaded.spec.recovery.restart:
         raise UserError(
             f"faults: {', '.join(sorted(deadly))} over a real broker: set recovery.restart = true "
@@ -387,7 +387,7 @@ def check_shares(events: Sequence[AnyEvent], shares: Sequence[Sequence[str]]) ->
         UserError: naming the agents.
     """
     for event in events:
-        if isinstance(event, Join) or (isinstance(event, Crash) and event.seconds == math.inf):
+        if isinstance(event, Join) or (isinstance(event, Crash) and event.downtime == math.inf):
             for share in shares:
                 if (meant := set(share) & set(event.agents)) and (others := set(share) - meant):
                     raise UserError(

@@ -55,15 +55,15 @@ async def probe(
             "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
             "--set broker.connections=host"
         )
-    if not await tests.delivers():
+    if not await tests.delivers_messages():
         raise BrokerError(
             f"{address}: accepts connections but did not deliver a message on {tests.topic} within "
             f"{PROBE_TIMEOUT:g} s; expected a user that may publish and subscribe under {run}/"
         )
-    if not await tests.retains():
+    if not await tests.retains_messages():
         warn(f"{address}: does not keep retained messages; agents can miss a neighbour's failure or exit")
         if wills:
-            await tests.leave_will()
+            await tests.trigger_last_will()
     elif wills and not await tests.publishes_wills():
         warn(f"{address}: did not publish a last will; only heartbeats will reveal a crashed agent")
     if message_bytes and (limit := await tests.find_size_limit(message_bytes)) is not None:

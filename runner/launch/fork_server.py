@@ -60,7 +60,7 @@ class ForkServer:
                 start_new_session=True,
             )
 
-    def prepare(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
+    def configure(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
         """Tell the fork server which modules to preload, which folders to remove at exit, and which limit
         on open files to use.
         """
@@ -72,7 +72,7 @@ class ForkServer:
         with contextlib.suppress(ConnectionError):
             self.control.sendall(json.dumps(order).encode() + b"\n")
 
-    def lines(self, count: int) -> list[socket.socket]:
+    def control_sockets(self, count: int) -> list[socket.socket]:
         """Return the sockets through which the runner controls the agent processes, one per process. If fewer
         than ``count`` processes exist, fork the missing ones first.
         """
@@ -104,7 +104,7 @@ class ForkServer:
             await asyncio.sleep(_LOOK_EVERY)
         return code
 
-    def dismiss(self) -> None:
+    def stop_unused(self) -> None:
         """Stop a fork server that no run has used, and any host processes that it has already forked."""
         for line in (*self._lines, self.control):
             line.close()
@@ -131,4 +131,4 @@ def ahead() -> Iterator[ForkServer]:
         yield _ahead[-1]
     finally:
         while _ahead:
-            _ahead.pop().dismiss()
+            _ahead.pop().stop_unused()

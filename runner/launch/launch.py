@@ -133,8 +133,8 @@ async def run_processes(
         launched = LaunchState(shares, settings.watch, settings.warn, settings.roll, goes_on)
         hosts = Hosts(
             len(shares),
-            launched.heard,
-            launched.ended,
+            launched.handle_host_message,
+            launched.handle_host_exit,
             lambda reason: launched.fail(RunFailed(reason)),
             [*_played(settings.protocol, next(iter(parts.values()))), module_of(spec.client)],
             sorted({str(store.parent.absolute()) for store in stores.values()}),
@@ -154,7 +154,7 @@ async def run_processes(
         if not own:
             speakers = loaded.agents if parties is None else [party.seat.agent for party in parties]
             stack.push_async_callback(clean_up, address, spec.client, speakers, run, settings.warn)
-        via = await chaos.interpose(stack, address) if chaos else address
+        via = await chaos.start_proxy_if_needed(stack, address) if chaos else address
         recorder = credentials(grants["recorder"], address, own)
         scribe: RecorderProcess | None = None
         recording: asyncio.Task[None] | None = None
@@ -225,11 +225,11 @@ async def run_processes(
 
         recovery = loaded.spec.recovery
         if recovery.restart:
-            before = chaos.before_revival if chaos else None
+            before = chaos.prepare_host_restart if chaos else None
             supervisor = Supervisor(hosts, message_for, settings.warn, partial(_ended, launched), before)
             stack.push_async_callback(supervisor.close)
             launched.revive = partial(_revive, supervisor, journal, shares)
-        late = chaos.late if chaos else frozenset()
+        late = chaos.late_hosts if chaos else frozenset()
         launched.began = time.monotonic()
 
         def join(host: int) -> None:
@@ -248,8 +248,8 @@ async def run_processes(
             if host not in late:
                 hosts.send(host, message_for(host, 0))
         if chaos:
-            chaos.begin(stack, hosts, launched.doomed, launched.lose, join)
-        await _outcome(launched, settings.stall_timeout + (chaos.standstill() if chaos else 0.0), cuts)
+            chaos.start_injecting(stack, hosts, launched.doomed, launched.mark_agent_lost, join)
+        await _outcome(launched, settings.stall_timeout + (chaos.stall_seconds() if chaos else 0.0), cuts)
         seconds = time.monotonic() - launched_at
         if recording is not None:
             await recording  # a short run may finish before the recorder is ready
@@ -261,7 +261,7 @@ async def run_processes(
         except TimeoutError:
             settings.warn("some agents did not exit after reporting their result; stopping them")
     reports = {agent: {**report, **launched.lives.total(agent)} for agent, report in launched.reports.items()}
-    settings.roll.accounts = {agent: launched.lives.total(agent) for agent in sorted(settings.roll.gone)}
+    settings.roll.accounts = {agent: launched.lives.total(agent) for agent in sorted(settings.roll.departure_times)}
     return reports, seconds, launched_at
 
 
@@ -279,12 +279,12 @@ async def _outcome(launched: LaunchState, stall_timeout: float, cuts: Cuts) -> N
     patience = StallTimer(stall_timeout)
     while not launched.outcome.done():
         await asyncio.wait({launched.outcome}, timeout=LOOK_EVERY)
-        cuts.look()
+        cuts.forward_changes()
         if cuts.links:
             # While the user has cut a link with `vicinal cut`, waiting does not count as a stall.
             launched.moved = time.monotonic()
-        if patience.is_over(launched.moved):
-            launched.fail(RunFailed(f"no progress for {stall_timeout:g} s: {launched.stuck()}"))
+        if patience.has_expired(launched.moved):
+            launched.fail(RunFailed(f"no progress for {stall_timeout:g} s: {launched.describe_stall()}"))
     launched.outcome.result()
 
 
@@ -312,10 +312,10 @@ async def _broker(
         raise UserError(f"the embedded broker ({spec.server}) cannot be used: {error}") from None
 
     if chaos:
-        chaos.take_broker(broker)
+        chaos.set_broker(broker)
 
     async def keeps_store() -> bool:
-        return await chaos.before_broker() if chaos else True
+        return await chaos.wait_for_broker_restart() if chaos else True
 
     async def watch() -> None:
         revive = loaded.spec.recovery.restart
@@ -347,8 +347,8 @@ def _revive(
     """Log the exit of an agent process and request its restart. Return whether it will be restarted."""
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
-    journal.note("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
-    return supervisor.revive(host, code, lambda: journal.note("back", f"{names} restarted", share))
+    journal.log_event("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
+    return supervisor.schedule_restart(host, code, lambda: journal.log_event("back", f"{names} restarted", share))
 
 
 def _chaos(
@@ -363,7 +363,7 @@ def _chaos(
         return None
     from vicinal.runner.launch.faults import Chaos
 
-    return Chaos(loaded, settings.broker is None, shares, stores, settings.warn, journal.fault)
+    return Chaos(loaded, settings.broker is None, shares, stores, settings.warn, journal.log_fault)
 
 
 def _played(protocol: str, part: AgentConfig) -> list[str]:

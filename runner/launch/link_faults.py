@@ -79,7 +79,7 @@ class LinkFaultModel:
         now = self._clock()
         calm = self._until is not None and now >= self._until
         if up:
-            return AT_ONCE if calm else self._all.delays(rng)
+            return AT_ONCE if calm else self._all.sample_delays(rng)
         try:
             speaker = topics.Topic.parse(topic).src
         except topics.BadTopic:
@@ -90,7 +90,7 @@ class LinkFaultModel:
             if speaker != reader and any(severed(speaker, reader) for _, severed in self._cuts):
                 self.lost_on_cuts += 1
                 return ()
-        return AT_ONCE if calm else self._links.get((speaker, reader), self._all).delays(rng)
+        return AT_ONCE if calm else self._links.get((speaker, reader), self._all).sample_delays(rng)
 
 
 def _reader(client: Client) -> str:

@@ -23,7 +23,7 @@ class StallTimer:
         self._looked = time.monotonic()
         self._moved, self._waited = self._looked, 0.0
 
-    def is_over(self, moved: float) -> bool:
+    def has_expired(self, moved: float) -> bool:
         """Return whether the timeout has expired. ``moved`` is the monotonic time of the last progress."""
         now = time.monotonic()
         if moved != self._moved:

@@ -71,10 +71,10 @@ class Hosts:
         send its configuration.
         """
         self._server = fork_server.take()
-        self._server.prepare(self._played, self._temporary)
+        self._server.configure(self._played, self._temporary)
         # Give asyncio a duplicate of the fork server's socket. The original is still needed for passing file
         # descriptors, which asyncio streams cannot do.
-        for index, mine in enumerate([self._server.control.dup(), *self._server.lines(self._count)]):
+        for index, mine in enumerate([self._server.control.dup(), *self._server.control_sockets(self._count)]):
             reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
             self._writers.append(writer)
             listen = self._listen_to_server(reader) if index == 0 else self._listen(index - 1, reader)

@@ -29,7 +29,7 @@ class RestartStormDetector:
     def __init__(self, warn: Callable[[str], None]) -> None:
         self._warn, self._named = warn, set[str]()
 
-    def heard(self, agent: str, info: Mapping[str, Any]) -> None:
+    def check_progress_report(self, agent: str, info: Mapping[str, Any]) -> None:
         """Warn if an agent has received so many requests to restart the protocol that it now rejects them.
         The warning names the neighbour that caused the most restarts.
         """
@@ -93,7 +93,7 @@ class LaunchState:
     def __post_init__(self) -> None:
         self.storms = RestartStormDetector(self.warn)
 
-    def heard(self, host: int, message: Message) -> None:
+    def handle_host_message(self, host: int, message: Message) -> None:
         """Handle one message from an agent process, such as a progress report or a result."""
         self._heard.add(host)
         if len(self._heard) == len(self.shares):
@@ -110,12 +110,12 @@ class LaunchState:
                     )
                     if moved and not self.stalled:
                         self.moved = time.monotonic()
-                    self.storms.heard(agent, info)
+                    self.storms.check_progress_report(agent, info)
                     if info.get("stalled_by"):
                         self.fail(RunFailed(info["stalled_by"]))
                     if info["not_durable"] and not (before and before["not_durable"]):
                         self.warn(info["not_durable"])
-                    self.lives.heard(agent, info)
+                    self.lives.update_counters(agent, info)
                     self.progress[agent] = info
                     self.watch(agent, info)
                     if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
@@ -124,11 +124,11 @@ class LaunchState:
                         del self.reports[agent]
             case "result":
                 self.reports[message["agent"]] = message
-                self.lives.heard(message["agent"], message)
-                self._settle()
+                self.lives.update_counters(message["agent"], message)
+                self._complete_if_all_reported()
             case "left":
-                self.lives.heard(message["agent"], message)
-                self.lose(message["agent"], died=False)
+                self.lives.update_counters(message["agent"], message)
+                self.mark_agent_lost(message["agent"], died=False)
             case "failed":
                 self.failures[host] = message
                 names = ", ".join(message["agents"][:5]) + (" ..." if len(message["agents"]) > 5 else "")
@@ -142,31 +142,31 @@ class LaunchState:
             case "bye":
                 self._left(host)
 
-    def ended(self, host: int, code: int) -> None:
+    def handle_host_exit(self, host: int, code: int) -> None:
         """Handle the exit of an agent process (host) by restarting it, if restarts are allowed.
 
         Without a restart, its agents are marked as lost if the run may continue without them. If the run
         needs them and their results are missing, the run fails.
         """
-        gone = self.roll.gone
+        gone = self.roll.departure_times
         missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
         final = host in self.doomed or host in self.failures or host in self.farewells
         if not final and self.revive(host, code):
             for agent in self.shares[host]:
-                self.lives.restarted(agent)
+                self.lives.count_restart(agent)
             return
         self._left(host)
         if host in self.doomed or (self.goes_on and code < 0 and host not in self.failures):
             for agent in self.shares[host]:
-                self.lose(agent, died=code != -signal.SIGTERM)
+                self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
         elif missing and host not in self.failures:
             how = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
             names = ", ".join(missing[:5]) + (" ..." if len(missing) > 5 else "")
             self.fail(RunFailed(f"the process of agent {names} {how}"))
 
-    def lose(self, agent: str, *, died: bool) -> None:
+    def mark_agent_lost(self, agent: str, *, died: bool) -> None:
         """Mark an agent as permanently gone and stop waiting for its result."""
-        if agent in self.roll.gone:
+        if agent in self.roll.departure_times:
             return
         where = self.roll.died if died else self.roll.left
         where[agent] = round(time.monotonic() - self.began, 3)
@@ -178,16 +178,16 @@ class LaunchState:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
             del self.progress[agent]  # An agent that is gone must not be named as the cause of a later stall.
         self.moved = time.monotonic()
-        self._settle()
+        self._complete_if_all_reported()
 
-    def _settle(self) -> None:
+    def _complete_if_all_reported(self) -> None:
         """Complete the run if all remaining agents have reported consistent results."""
         if self.outcome.done():
             return
-        there = sum(map(len, self.shares)) - len(self.roll.gone.keys() - self.reports.keys())
+        there = sum(map(len, self.shares)) - len(self.roll.departure_times.keys() - self.reports.keys())
         if not there:
-            self.fail(RunFailed(f"every agent is gone: {', '.join(sorted(self.roll.gone)[:5])}"))
-        elif len(self.reports) == there and contradiction(current(self.reports, self.roll.gone)) is None:
+            self.fail(RunFailed(f"every agent is gone: {', '.join(sorted(self.roll.departure_times)[:5])}"))
+        elif len(self.reports) == there and contradiction(current(self.reports, self.roll.departure_times)) is None:
             self.outcome.set_result(None)
 
     def fail(self, error: Exception) -> None:
@@ -200,7 +200,7 @@ class LaunchState:
         if len(self.farewells) == len(self.shares):
             self.all_left.set()
 
-    def stuck(self) -> str:
+    def describe_stall(self) -> str:
         """Describe which agent is blocked and which neighbours it is waiting for."""
         return who_waits(self.progress)
 

@@ -71,7 +71,7 @@ class ReportCollector:
         return {agent: {**found, **self._lives.total(agent)} for agent, found in self._results.items()}
 
     @property
-    def missing(self) -> list[str]:
+    def unreported_agents(self) -> list[str]:
         """The ids of the agents that have not reported a result yet, in ascending order."""
         return [agent for agent in self._digests if agent not in self._results]
 
@@ -86,33 +86,33 @@ class ReportCollector:
             if not payload:
                 return  # a retained message was cleared
             if source.channel == topics.REPORT:
-                self._report(source.src, *report.read(payload, source.src))
+                self._handle_report(source.src, *report.read(payload, source.src))
             elif source.channel == topics.STATUS:
-                self._status(source.src, status.read(payload))
+                self._handle_status(source.src, status.read(payload))
         except topics.BadTopic:
             self.rejected["topic"] += 1
         except Malformed as error:
             self.rejected[error.kind] += 1
 
-    def stuck(self) -> str:
+    def describe_stall(self) -> str:
         """Describe which agents keep the run from finishing."""
-        unheard = [agent for agent in self.missing if agent not in self._standing]
+        unheard = [agent for agent in self.unreported_agents if agent not in self._standing]
         if unheard and self._standing:
             return f"no report was received from agent {_named(unheard)}"
         standing = {agent: info for agent, info in self._standing.items() if agent not in self._results}
-        return self.dead() or who_waits(standing)
+        return self.describe_disconnected() or who_waits(standing)
 
-    def dead(self) -> str:
+    def describe_disconnected(self) -> str:
         """Describe the agents that disconnected before reporting a result. Return "" if there are none."""
         dead = sorted(self._down - set(self._results))
         return f"the connection of agent {_named(dead)} was lost before it had a result" if dead else ""
 
-    def _report(self, agent: str, what: str, content: dict[str, Any]) -> None:
+    def _handle_report(self, agent: str, what: str, content: dict[str, Any]) -> None:
         match what:
             case report.FAILED:
                 self._fail(content["error"])
             case report.RESULT:
-                self._count(agent, content)
+                self._update_counters(agent, content)
                 if agent not in self._results:
                     self.moved = time.monotonic()
                     last = self._standing.get(agent, {"kind": "", "record": {}})
@@ -121,23 +121,23 @@ class ReportCollector:
                 if len(self._results) == len(self._digests):
                     self._changed()
             case report.PROGRESS:
-                self._count(agent, content)
+                self._update_counters(agent, content)
                 before = self._standing.get(agent)
                 if before is None or (before["round"], before["state"]) != (
                     content["round"],
                     content["state"],
                 ):
                     self.moved = time.monotonic()
-                self._storms.heard(agent, content)
+                self._storms.check_progress_report(agent, content)
                 if content["not_durable"] and not (before and before["not_durable"]):
                     self._warn(content["not_durable"])
                 self._standing[agent] = content
                 self._progress(agent, content)
 
-    def _status(self, agent: str, heard: status.Status) -> None:
-        if heard.rules != self._digests[agent]:
+    def _handle_status(self, agent: str, heard: status.Status) -> None:
+        if heard.rules_digest != self._digests[agent]:
             return self._fail(
-                f"agent {agent} uses rules that differ from the scenario's (digest {heard.rules[:32]}, "
+                f"agent {agent} uses rules that differ from the scenario's (digest {heard.rules_digest[:32]}, "
                 f"expected {self._digests[agent]})"
             )
         if heard.state == DOWN:
@@ -145,7 +145,7 @@ class ReportCollector:
         else:
             self._down.discard(agent)
 
-    def _count(self, agent: str, account: dict[str, Any]) -> None:
+    def _update_counters(self, agent: str, account: dict[str, Any]) -> None:
         """Save an agent's latest message counters, and count a restart if its process has been replaced since
         its previous report.
 
@@ -154,8 +154,8 @@ class ReportCollector:
         known = self._incarnations.setdefault(agent, account["incarnation"])
         if account["incarnation"] > known:
             self._incarnations[agent] = account["incarnation"]
-            self._lives.restarted(agent)
-        self._lives.heard(agent, account)
+            self._lives.count_restart(agent)
+        self._lives.update_counters(agent, account)
 
     def _fail(self, text: str) -> None:
         if self.failure is None:

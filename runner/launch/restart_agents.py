@@ -40,7 +40,7 @@ class Supervisor:
         self._lives: Counter[int] = Counter()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def revive(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
+    def schedule_restart(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
         """Schedule a restart of the agent process ``host`` if a signal killed it. Return whether a restart
         was scheduled.
 
@@ -49,7 +49,7 @@ class Supervisor:
         if code >= 0 or self._lives[host] >= MOST_RESTARTS:
             return False
         self._lives[host] += 1
-        task = asyncio.create_task(self._revive(host, code, back), name=f"revive-{host}")
+        task = asyncio.create_task(self._restart(host, code, back), name=f"revive-{host}")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         task.add_done_callback(self._ended)
@@ -62,7 +62,7 @@ class Supervisor:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _revive(self, host: int, code: int, back: Callable[[], None]) -> None:
+    async def _restart(self, host: int, code: int, back: Callable[[], None]) -> None:
         agents = self._start_message(host, self._lives[host])["agents"]
         names = ", ".join([entry["part"]["agent"] for entry in agents][:4])
         self._warn(f"agent {names} was killed by signal {-code} and is restarting")

@@ -72,13 +72,13 @@ async def _revive(
     if not revive:
         raise RunFailed(f"the broker ended: {reason}")
     warn(f"the broker ended and is restarting: {reason.partition(';')[0]}")
-    journal.note("down", "the broker is down")
+    journal.log_event("down", "the broker is down")
     keep_store = await keeps_store()
     try:
         await broker.restart(keep_store=keep_store)
     except BrokerError as error:
         raise RunFailed(f"the broker ended and cannot be restarted: {error}") from None
-    journal.note("back", "the broker is back")
+    journal.log_event("back", "the broker is back")
 
 
 async def _move(
@@ -87,10 +87,10 @@ async def _move(
     failed = f"the broker cannot write its store in {broker.place}: {words.rpartition(': ')[2]}"
     if moves > MOVES:
         raise RunFailed(f"{failed}; giving up after {moves} failures")
-    journal.note("down", "the broker cannot write its store")
+    journal.log_event("down", "the broker cannot write its store")
     try:
         place = await broker.move()
     except BrokerError as error:
         raise RunFailed(f"{failed}; it cannot be restarted elsewhere: {error}") from None
-    journal.note("back", "the broker is back")
+    journal.log_event("back", "the broker is back")
     warn(f"{failed}; it was restarted with an empty store in {place}")

@@ -154,7 +154,7 @@ def from_batches(run: str, batches: Sequence[Batch]) -> Record:
     layouts = {batch.columns for batch in batches}
     names = index_of(sorted(set().union(*layouts)))
     codes = {columns: np.array([names[name] for name in columns], np.int64) for columns in layouts}
-    sizes = [batch.rows for batch in batches]
+    sizes = [batch.value_count for batch in batches]
     widths = np.repeat([len(batch.columns) for batch in batches], [len(batch.rounds) for batch in batches])
     return Record(
         run,

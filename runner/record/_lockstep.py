@@ -120,9 +120,9 @@ class LockstepRecorder:
             try:
                 self._writer = ChunkWriter(directory, parts[self._ids[0]].run)
             except RecordError as error:
-                self._give_up(error)
+                self._stop_recording(error)
 
-    def take(self, round_: int, spoken: BlockMessages) -> None:
+    def record_round(self, round_: int, spoken: BlockMessages) -> None:
         """Record the previous round's measurements, which are attached to this round's messages.
 
         Raises:
@@ -132,7 +132,7 @@ class LockstepRecorder:
             return
         round_ = max(round_ - 1, 0)
         if spoken._measure is dict:
-            self._end_arrays(round_)
+            self._finish_array_rounds(round_)
             return
         measure = spoken._measure if self._same_period and round_ else None
         if measure is not None and round_ < self._skip_until:
@@ -140,9 +140,9 @@ class LockstepRecorder:
                 self._thinned_from = self._skipped[0][0]
             self._skipped.append((round_, measure))
             return
-        if measure is None or not self._take_arrays(round_, measure, spoken.says):
-            self._end_arrays(round_)
-            self._take_messages(round_, spoken.says)
+        if measure is None or not self._record_from_arrays(round_, measure, spoken.says):
+            self._finish_array_rounds(round_)
+            self._record_from_messages(round_, spoken.says)
         if self._buffered >= _FLUSH_VALUES or time.monotonic() - self._flushed_at >= _FLUSH_SECONDS:
             self._flush()
 
@@ -151,9 +151,9 @@ class LockstepRecorder:
         self._append_skipped()
         self._flush(last=True)
 
-    def _take_messages(self, round_: int, says: Mapping[str, Say]) -> None:
+    def _record_from_messages(self, round_: int, says: Mapping[str, Say]) -> None:
         """Record one round's measurements from each agent's message. Rounds are selected for recording by
-        the same rule as in ``Telemetry.add``.
+        the same rule as in ``Telemetry.add_round``.
         """
         now = time.time()
         for agent in self._agents:
@@ -173,23 +173,23 @@ class LockstepRecorder:
                 buffer.values.extend(record.values())
                 self._buffered += len(names)
 
-    def _take_arrays(self, round_: int, measure: _Measure, says: Mapping[str, Say]) -> bool:
+    def _record_from_arrays(self, round_: int, measure: _Measure, says: Mapping[str, Say]) -> bool:
         """Record one round from the arrays of a vectorised implementation, and return True. If any value
         is not finite, record nothing and return False.
         """
         if self._positions is None:
             self._positions = np.fromiter(map(index_of(list(says)).__getitem__, self._ids), np.intp)
-        names, values = self._evaluate(measure)
+        names, values = self._compute_measurements(measure)
         if not np.isfinite(values).all():
             return False
         every = self._agents[0].every
         if names != self._shared:
-            self._end_arrays(round_)
+            self._finish_array_rounds(round_)
             self._shared = names
             if every > 1:
                 # Whether this round is recorded for an agent depends on that agent's previous measurement. So
                 # handle the agents one by one instead of as an array.
-                self._take_messages(round_, says)
+                self._record_from_messages(round_, says)
                 return True
         if round_ % every == 0:
             self._append(round_, names, values)
@@ -199,7 +199,7 @@ class LockstepRecorder:
             self._values += values.size
         return True
 
-    def _end_arrays(self, round_: int) -> None:
+    def _finish_array_rounds(self, round_: int) -> None:
         """Finish recording a sequence of rounds in which a vectorised implementation supplied the same
         measurement names for all agents.
         ``round_`` is the first round after the sequence.
@@ -211,7 +211,7 @@ class LockstepRecorder:
                     agent.names, agent.measured = self._shared, round_ - 1
             self._shared, self._skip_until = (), 0
 
-    def _evaluate(self, measure: _Measure) -> tuple[Names, Matrix]:
+    def _compute_measurements(self, measure: _Measure) -> tuple[Names, Matrix]:
         """Compute a vectorised implementation's measurements. Return their names, and a matrix of their
         values with one row per recorded agent.
         """
@@ -221,7 +221,7 @@ class LockstepRecorder:
     def _append_skipped(self) -> None:
         while self._skipped:
             round_, measure = self._skipped.popleft()
-            names, values = self._evaluate(measure)
+            names, values = self._compute_measurements(measure)
             if np.isfinite(values).all():
                 self._append(round_, names, values)
 
@@ -262,8 +262,8 @@ class LockstepRecorder:
                 else:
                     self._writer._write_record(record)
             except RecordError as error:
-                self._give_up(error)
+                self._stop_recording(error)
 
-    def _give_up(self, error: RecordError) -> None:
+    def _stop_recording(self, error: RecordError) -> None:
         self._writer = None
         self._warn(f"the record is incomplete: {error}; the run goes on unrecorded")

@@ -92,7 +92,7 @@ class SortedScan:
         if self._whole is not None:
             yield from filter(len, [self._whole])
         open_cached = lru_cache(1)(open_file)
-        for start, stop in pairwise(self._divide()):
+        for start, stop in pairwise(self._piece_boundaries()):
             parts = []
             for group in self._groups:
                 first, last = group.quantiles[0], group.quantiles[-1]
@@ -104,7 +104,7 @@ class SortedScan:
                     )
             yield sort_rows(concatenate(parts))
 
-    def _divide(self) -> list[Position]:
+    def _piece_boundaries(self) -> list[Position]:
         """Divide the measurements into pieces. Return the (epoch, round) at which each piece starts, in
         ascending order, followed by the position just after the last row.
         """

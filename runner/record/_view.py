@@ -51,7 +51,7 @@ def describe(loaded: LoadedScenario) -> dict[str, object]:
         "says": family.says,
         "agreed": family.agreed,
         "stop_text": getattr(family, "stop_text", "converged"),
-        "silent": family.silent(rules),
+        "silent": family.may_skip_measurements(rules),
         "outcome": family._declared_outcome,
     }
     return dict(json.loads(json.dumps(view, default=_encode)))
@@ -76,7 +76,7 @@ def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: R
     """Write ``view.json`` for a finished run, including its check results and the quantities to plot."""
     quantities, series = result.quantities, {}
     if record is not None and len(record):
-        record = loaded.family.counted(record, result.as_dict())
+        record = loaded.family.trim_record_to_outcome(record, result.as_dict())
         largest = next((part for part in result.components if part.stranded is None), None)
         series = {q.key: q.read(record, loaded.game(), largest) for q in quantities if q.read is not None}
     ended = {
@@ -138,14 +138,14 @@ class StoredMechanism(Mechanism):
     def target(self, game: Game) -> Quantity | None:
         return self._target
 
-    def silent(self, rules: Mapping[str, object]) -> bool:
+    def may_skip_measurements(self, rules: Mapping[str, object]) -> bool:
         return self._silent
 
-    def upgraded(self, found: Mapping[str, object]) -> dict[str, object]:
-        return self._base.upgraded(found)
+    def upgrade_stored_result(self, found: Mapping[str, object]) -> dict[str, object]:
+        return self._base.upgrade_stored_result(found)
 
-    def counted(self, record: Record, found: Mapping[str, object]) -> Record:
-        return self._base.counted(record, found)
+    def trim_record_to_outcome(self, record: Record, found: Mapping[str, object]) -> Record:
+        return self._base.trim_record_to_outcome(record, found)
 
 
 @dataclass(frozen=True)
@@ -191,7 +191,7 @@ class StoredScenario(LoadedScenario):
         return self._environment
 
     @property
-    def _stand_in(self) -> Mechanism:
+    def _placeholder_mechanism(self) -> Mechanism:
         return self._mechanism
 
     def contract(self) -> dict[str, object]:

@@ -54,12 +54,12 @@ class Batch:
     first: int = 0
 
     @property
-    def rows(self) -> int:
+    def value_count(self) -> int:
         """The number of rows that this batch adds to the run's telemetry table, one per measured value."""
         return self.values.size
 
     @property
-    def stream(self) -> tuple[int, int]:
+    def stream_id(self) -> tuple[int, int]:
         """The identifier of this batch's telemetry stream. A stream is a sequence of one agent's recorded
         rounds, numbered from 0.
 
@@ -70,14 +70,14 @@ class Batch:
         return self.epoch, self.origin
 
     @property
-    def end(self) -> int:
+    def next_sequence_number(self) -> int:
         """The sequence number at which the agent's next telemetry batch starts.
 
         Each recorded round takes one number. An agent's final batch takes one more, for its end marker.
         """
         return self.first + len(self.rounds) + self.last
 
-    def since(self, row: int) -> Batch:
+    def drop_rows_before(self, row: int) -> Batch:
         """Return the batch without the recorded rounds whose sequence numbers are below ``row``."""
         skip = max(row - self.first, 0)
         return replace(

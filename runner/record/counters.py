@@ -23,13 +23,13 @@ class IncarnationCounters:
         self._accounts: dict[str, dict[int, Mapping[str, Any]]] = {}
         self._restarts: Counter[str] = Counter()
 
-    def heard(self, agent: str, account: Mapping[str, Any]) -> None:
+    def update_counters(self, agent: str, account: Mapping[str, Any]) -> None:
         """Save the message counters that an agent has reported. The counters are cumulative, so each
         report replaces the previous report from the same process.
         """
         self._accounts.setdefault(agent, {})[account["incarnation"]] = account
 
-    def restarted(self, agent: str) -> None:
+    def count_restart(self, agent: str) -> None:
         """Count one restart of the agent."""
         self._restarts[agent] += 1
 

@@ -65,7 +65,7 @@ def describe(directory: Path, loaded: LoadedScenario, run: str, settings: Mappin
     Raises:
         UserError: if it cannot be written, naming the directory and the cause.
     """
-    if edited := loaded._bundle.list_edited():
+    if edited := loaded._bundle.list_edited_files():
         raise UserError(f"{edited[0]} has changed since the scenario was loaded; load the scenario again")
     try:
         _describe(directory, loaded, run, settings)
@@ -85,7 +85,7 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: Mappi
     for name, content in loaded._bundle.contents.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
-    if loaded._own_classes():
+    if loaded._user_code_paths():
         from vicinal.runner.record._view import write_start
 
         write_start(directory, loaded, live=not (settings.get("virtual") or settings.get("lockstep")))

@@ -38,7 +38,7 @@ class Journal:
     def __init__(self, directory: Path, warn: Callable[[str], None]) -> None:
         self._path, self._warn, self._left = directory / NAME, warn, MOST
 
-    def note(self, kind: str, text: str, agents: Sequence[str] = (), lasts: float | None = None) -> None:
+    def log_event(self, kind: str, text: str, agents: Sequence[str] = (), lasts: float | None = None) -> None:
         """Append one event to the log."""
         if not self._left:
             return
@@ -51,15 +51,15 @@ class Journal:
             self._left = 0
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
-    def virtual_fault(self, event: AnyEvent) -> None:
+    def log_virtual_fault(self, event: AnyEvent) -> None:
         """Log a fault injected in virtual time. Its wall-clock duration is logged as 0."""
-        self._fault(event, f", at {event.at:g} virtual s")
+        self._log_fault(event, f", at {event.at:g} virtual s")
 
-    def fault(self, event: AnyEvent) -> None:
+    def log_fault(self, event: AnyEvent) -> None:
         """Log an injected fault."""
-        self._fault(event)
+        self._log_fault(event)
 
-    def _fault(self, event: AnyEvent, virtually: str = "") -> None:
+    def _log_fault(self, event: AnyEvent, virtually: str = "") -> None:
         told = event.model_dump(mode="json")
         agents: list[str] = told.get("agents") or []
         lasts = told.get("lasts", told.get("down"))
@@ -73,7 +73,7 @@ class Journal:
         how_long = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
         if virtually and lasts is not None:
             lasts = 0.0
-        self.note(event.kind, text + how_long + virtually, agents, lasts)
+        self.log_event(event.kind, text + how_long + virtually, agents, lasts)
 
 
 def _some(agents: Sequence[str]) -> str:

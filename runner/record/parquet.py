@@ -89,9 +89,9 @@ class ChunkWriter:
         Raises:
             RecordError: if the flush fails.
         """
-        if batch.rows:
+        if batch.value_count:
             self._batches.append(batch)
-            self.rows += batch.rows
+            self.rows += batch.value_count
             if self.limit is not None and self.rows >= self.limit:
                 self.flush()
 

@@ -50,7 +50,7 @@ class AcknowledgedRows:
 
     def next_row(self, batch: Batch) -> int:
         """Return the sequence number that the recorder expects next in this batch's telemetry stream."""
-        return max(self._rows[batch.agent].get(batch.stream, 0), batch.floor)
+        return max(self._rows[batch.agent].get(batch.stream_id, 0), batch.floor)
 
     def accept(self, batch: Batch) -> Batch | None:
         """Accept a telemetry batch and return the part that was not received before. Return None if nothing
@@ -60,24 +60,24 @@ class AcknowledgedRows:
             KeyError: if the batch comes from an unknown agent.
         """
         known = self._rows[batch.agent]
-        had, row = known.get(batch.stream, 0), self.next_row(batch)
+        had, row = known.get(batch.stream_id, 0), self.next_row(batch)
         # Acknowledge duplicates too: a retransmission suggests that the last acknowledgement was lost.
-        self._touched.add((batch.agent, batch.stream))
+        self._touched.add((batch.agent, batch.stream_id))
         if batch.first > row:
             self.gaps += 1
             return None
-        if batch.end <= row:
+        if batch.next_sequence_number <= row:
             self.repeated += 1
             return None
         self.lost[batch.agent] += row - had
-        known[batch.stream] = batch.end
+        known[batch.stream_id] = batch.next_sequence_number
         if len(known) > STREAMS:
             del known[min(known)]
         if batch.last:
             self.missing.discard(batch.agent)
-        return batch.since(row)
+        return batch.drop_rows_before(row)
 
-    def receipts(self) -> list[Mark]:
+    def take_acknowledgements(self) -> list[Mark]:
         """Return acknowledgements for the telemetry that has arrived since the last call.
 
         There is one for each stream that received a batch. It gives the stream's total number of rows

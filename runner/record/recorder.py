@@ -148,13 +148,13 @@ class Recorder:
         except Malformed as error:
             self.rejected[error.kind] += 1
             return
-        if self._writer.rows + batch.rows > HOLD_ROWS:
+        if self._writer.rows + batch.value_count > HOLD_ROWS:
             self.rejected["overflow"] += 1
             return
         new = self.ledger.accept(batch)
         if new is not None:
             self._writer.append(new)
-            self.rows += new.rows
+            self.rows += new.value_count
         if not self.ledger.missing or self._writer.rows >= PART_ROWS:
             self._changed()
 
@@ -173,7 +173,7 @@ class _Session:
         address = Address.at(config.place, config.user, config.password)
         self.connection = Connection(config.client, address, config.client_id, self.recorder.receive, make)
 
-    def end(self, why: str, error: str | None = None) -> None:
+    def request_shutdown(self, why: str, error: str | None = None) -> None:
         """Request that the recorder shut down. If this is called repeatedly, only the first reason is
         kept.
         """
@@ -181,7 +181,7 @@ class _Session:
             self.ending, self.error = why, error
             self.wake.set()
 
-    async def connect(self) -> None:
+    async def stay_subscribed(self) -> None:
         """Stay subscribed, reconnecting as needed. End the session if the broker refuses the connection."""
         try:
             await self.connection.keep(
@@ -191,9 +191,9 @@ class _Session:
                 on_loss=lambda reason: self.report({"event": "away", "reason": reason}),
             )
         except BrokerError as error:
-            self.end("failed", str(error))
+            self.request_shutdown("failed", str(error))
 
-    async def listen(self, stdin: asyncio.StreamReader) -> None:
+    async def wait_for_stop_command(self, stdin: asyncio.StreamReader) -> None:
         """Wait for the stop command or end of file on ``stdin``, ignoring other lines."""
         order: Any = None
         while order != STOP:
@@ -207,9 +207,9 @@ class _Session:
         # stop with the data received so far.
         with contextlib.suppress(BrokerError):
             await self.connection.subscribe([self.filter], DRAIN_SECONDS)
-        self.end("stop")
+        self.request_shutdown("stop")
 
-    async def keep(self) -> None:
+    async def flush_periodically(self) -> None:
         """Periodically write buffered telemetry to Parquet files and report progress, until the recorder
         shuts down.
 
@@ -228,7 +228,7 @@ class _Session:
                     await self.wake.wait()
             self.wake.clear()
             if not self.recorder.ledger.missing:
-                self.end("complete")
+                self.request_shutdown("complete")
             if self.writer.rows >= PART_ROWS or clock() - flushed >= FLUSH_EVERY:
                 flushed = clock()
                 await self._write()
@@ -239,7 +239,7 @@ class _Session:
         await self._write()
 
     async def _write(self) -> None:
-        batches, receipts = self.writer.take(), self.recorder.ledger.receipts()
+        batches, receipts = self.writer.take(), self.recorder.ledger.take_acknowledgements()
         # Compress and write in a thread, so that messages are still received meanwhile.
         await asyncio.to_thread(self.writer.write, batches)
         for start in range(0, len(receipts), RECEIPTS):
@@ -265,14 +265,14 @@ async def record(config: Config, stdin: asyncio.StreamReader, report: Report, ma
         report({"event": "failed", "error": str(error)})
         return False
     loop = asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGTERM, session.end, "terminated")
+    loop.add_signal_handler(signal.SIGTERM, session.request_shutdown, "terminated")
     try:
         async with asyncio.TaskGroup() as group:
             others = [
-                group.create_task(session.connect(), name="recorder-connection"),
-                group.create_task(session.listen(stdin), name="recorder-stdin"),
+                group.create_task(session.stay_subscribed(), name="recorder-connection"),
+                group.create_task(session.wait_for_stop_command(stdin), name="recorder-stdin"),
             ]
-            await session.keep()
+            await session.flush_periodically()
             for other in others:
                 other.cancel()
     except* RecordError as errors:

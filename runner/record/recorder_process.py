@@ -70,7 +70,7 @@ class RecorderProcess:
         rows.
         """
         await self._spawn()
-        self._life = asyncio.create_task(self._live(), name="recorder")
+        self._life = asyncio.create_task(self._supervise(), name="recorder")
         try:
             async with asyncio.timeout(READY_TIMEOUT):
                 await self._ready.wait()
@@ -87,21 +87,21 @@ class RecorderProcess:
         self._stopping = True
         if self._late and not self._ready.is_set():
             self._warn("the recorder never became ready; the run is not recorded")
-            self._end_at_once()
+            self._stop_immediately()
         elif not self._ready.is_set():
             # Kill the recorder at once. The run was cancelled during start-up, so there is no data to flush.
-            self._end_at_once()
+            self._stop_immediately()
         else:
-            self._order_to_stop()
+            self._send_stop_command()
         try:
             async with asyncio.timeout(STOP_TIMEOUT):
                 await asyncio.shield(self._life)
         except TimeoutError:
-            self._end_at_once()
+            self._stop_immediately()
             await self._life
             self._warn("the recorder did not end; the record may be incomplete")
         except asyncio.CancelledError:
-            self._end_at_once()  # leave no process behind if the shutdown is cancelled
+            self._stop_immediately()  # leave no process behind if the shutdown is cancelled
             raise
         self._process = None
         if self._closed is None:
@@ -132,23 +132,23 @@ class RecorderProcess:
         with contextlib.suppress(ConnectionError):
             self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
 
-    def _end_at_once(self) -> None:
+    def _stop_immediately(self) -> None:
         assert self._process is not None
         self._failed = True  # The kill is deliberate, so set the flag that prevents a warning and a restart.
         with contextlib.suppress(ProcessLookupError):
             self._process.kill()
 
-    def _order_to_stop(self) -> None:
+    def _send_stop_command(self) -> None:
         assert self._process is not None
         assert self._process.stdin is not None
         with contextlib.suppress(ConnectionError):
             self._process.stdin.write(b'{"event": "stop"}\n')
             self._process.stdin.close()
 
-    async def _live(self) -> None:
+    async def _supervise(self) -> None:
         """Handle the recorder's events, restarting it after a kill, until recording ends."""
         while True:
-            code = await self._listen()
+            code = await self._handle_events()
             if self._closed is not None or self._failed:
                 break
             if code >= 0 or not self._restarts:
@@ -162,12 +162,12 @@ class RecorderProcess:
             self._config = {**self._config, "marks": marks, "patient": True}
             await self._spawn()
             if self._stopping:
-                self._order_to_stop()
+                self._send_stop_command()
         self.recording = False
         self._over()
         self._ready.set()
 
-    async def _listen(self) -> int:
+    async def _handle_events(self) -> int:
         """Handle the events of one recorder process and return its exit code."""
         assert self._process is not None
         assert self._process.stdout is not None

@@ -90,7 +90,7 @@ class ProgressCounter:
             self._console.print(", ".join(said), highlight=False, markup=False)
 
     @contextlib.contextmanager
-    def aside(self) -> Iterator[None]:
+    def hidden_bar(self) -> Iterator[None]:
         """Hide the bar while other code writes to the terminal."""
         self._bar.stop()
         try:

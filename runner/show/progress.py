@@ -162,35 +162,35 @@ class Progress:
             self._dropped[agent] = Counter(rejected)
         if restarted := info.get("restarted_by"):
             self._restarted[agent] = Counter(restarted)
-        self._doubt(agent, info.get("suspects") or {})
+        self._update_suspects(agent, info.get("suspects") or {})
         self._absent[agent] = info.get("absent") or {}
         if state in ("lingering", "gone"):
-            self._enter(agent, STOPPING)
+            self._enter_phase(agent, STOPPING)
         else:
-            self._enter(agent, STARTING if state == "joining" else _phase(kind))
+            self._enter_phase(agent, STARTING if state == "joining" else _phase(kind))
         if self._together is None:
             self._changed()
 
-    def finished(self, agent: str) -> None:
+    def mark_finished(self, agent: str) -> None:
         """Mark an agent as finished, and forget which neighbours it suspected to be down."""
         if agent in self._rounds:
-            self._enter(agent, STOPPING)
-            self._doubt(agent, {})
+            self._enter_phase(agent, STOPPING)
+            self._update_suspects(agent, {})
             self._changed()
 
-    def note(self, who: str, text: str) -> None:
+    def set_status_note(self, who: str, text: str) -> None:
         """Show a status note for a subprocess, such as the recorder or one that runs agents. An empty text
         removes the note.
         """
         if text:
             self._notes[who] = text
             if self._live is None:
-                self._say(f"{who}: {text}")
+                self._print_line(f"{who}: {text}")
         else:
             self._notes.pop(who, None)
         self._changed()
 
-    def facts(self) -> dict[str, str]:
+    def panel_lines(self) -> dict[str, str]:
         """Return the lines of the terminal's progress panel as label -> text."""
         count = len(self._rounds)
         low, high = min(self._in_round, default=-1), max(self._in_round, default=-1)
@@ -224,11 +224,11 @@ class Progress:
             shown["excluded"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
         return shown | self._notes
 
-    def _enter(self, agent: str, phase: str) -> None:
+    def _enter_phase(self, agent: str, phase: str) -> None:
         _move(self._in_phase, self._phases[agent], phase)
         self._phases[agent] = phase
 
-    def _doubt(self, agent: str, others: Mapping[str, str]) -> None:
+    def _update_suspects(self, agent: str, others: Mapping[str, str]) -> None:
         before = self._suspects.get(agent) or {}
         if before.keys() != others.keys():
             self._doubted.update(others.keys())
@@ -245,27 +245,27 @@ class Progress:
         # Agents report at different times, so never move back to an earlier phase.
         if PHASES.index(phase) > PHASES.index(self.phase):
             self.phase = phase
-            self._say_phase()
+            self._print_phase()
         now = self._clock()
         since, then = self._pace_since
         if now - since >= PACE_OVER:
             slowest = self._slowest
             self.pace, self._pace_since = (slowest - then) / (now - since), (now, slowest)
         if self._live is None and now - self._said_at >= DOWN_PAUSE:
-            self._say_down(now)
+            self._print_suspected_down(now)
         if self._live is None and self._every is not None and now - self._line_at >= self._every:
-            self._say_pace()
+            self._print_progress_line()
         if self._live is not None and now - self._drawn >= 1 / REDRAWS + 10 * AGENT_COST * len(self._rounds):
             self._drawn = now
             self._draw()
 
-    def _say_phase(self) -> None:
+    def _print_phase(self) -> None:
         if self._live is not None:
             return
-        bound = self.facts().get("contraction bound") if self.phase == PLAYING else None
-        self._say_pace(f"; contraction bound {bound}" if bound else "")
+        bound = self.panel_lines().get("contraction bound") if self.phase == PLAYING else None
+        self._print_progress_line(f"; contraction bound {bound}" if bound else "")
 
-    def _say_pace(self, more: str = "") -> None:
+    def _print_progress_line(self, more: str = "") -> None:
         """Print one progress line."""
         self._line_at = self._clock()
         count, seconds = len(self._rounds), self._line_at - self._began
@@ -277,9 +277,9 @@ class Progress:
         # their residuals.
         if self._every is not None and self._residuals and self.phase != STOPPING:
             line += f", largest residual {max(self._residuals.values()):.2e}"
-        self._say(line + more)
+        self._print_line(line + more)
 
-    def _say_down(self, now: float) -> None:
+    def _print_suspected_down(self, now: float) -> None:
         if self._every is not None and self.phase == STARTING:
             # Do not report agents as down during start-up, because their containers start one by one.
             return
@@ -290,12 +290,12 @@ class Progress:
         if new:
             accused = _accused(self._suspects)
             named = [f"{other} (reported by {', '.join(accused[other][:3])})" for other in new[:_NAMED]]
-            self._say(f"suspected down: {'; '.join(named)}{_more(new)}")
+            self._print_line(f"suspected down: {'; '.join(named)}{_more(new)}")
         if back:
-            self._say(f"responding again: {', '.join(back[:_NAMED])}{_more(back)}")
+            self._print_line(f"responding again: {', '.join(back[:_NAMED])}{_more(back)}")
         self._said_down, self._said_at = frozenset(down), now
 
-    def _say(self, line: str) -> None:
+    def _print_line(self, line: str) -> None:
         if not self._quiet:
             self._console.print(line, soft_wrap=True, highlight=False, markup=False)
 
@@ -303,7 +303,7 @@ class Progress:
         if self._live is None:
             return
         table = Table.grid(padding=(0, 2))
-        for title, text in self.facts().items():
+        for title, text in self.panel_lines().items():
             table.add_row(Text(title, style="bold"), Text(text))
         self._live.update(table, refresh=True)
 

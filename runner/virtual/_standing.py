@@ -99,7 +99,7 @@ class VirtualStandingNetwork:
         self.config, self.fate, self.on_decision, self.on_limit = config, fate, on_decision, on_limit
         self.broker = VirtualNetwork(seed, lambda *delivery: self.fate(*delivery))
         self.sites: dict[str, Site] = {}
-        self.peak: Vector = (0.0,) * config.size
+        self.peak: Vector = (0.0,) * config.resource_count
         self._start, self._folder, self._rng = start, folder, random.Random(f"sites {seed}")
         for name, pool in pools.items():
             self.add(name, config, pool)
@@ -120,7 +120,7 @@ class VirtualStandingNetwork:
     def load(self) -> Vector:
         """The total amount of each resource that the devices are currently allowed to use."""
         limits = [site.device.limit for site in self.sites.values() if site.device.limit]
-        return tuple(math.fsum(limit[index] for limit in limits) for index in range(self.config.size))
+        return tuple(math.fsum(limit[index] for limit in limits) for index in range(self.config.resource_count))
 
     def call_at(self, time: float, action: Callable[[], None]) -> None:
         """Run an action at this Unix time, or as soon as possible if that has passed."""
@@ -163,7 +163,7 @@ class VirtualStandingNetwork:
         """Start a new process for a member, after crashing any running one."""
         self.crash(name)
         site = self.sites[name]
-        site.client = self.broker.connect(name, partial(self._call, site, Member.deliver))
+        site.client = self.broker.connect(name, partial(self._call_member, site, Member.deliver))
         site.member = Member(
             *(site.config, name, site.pool, site.ledger),
             publish=site.client.publish,
@@ -180,7 +180,7 @@ class VirtualStandingNetwork:
 
     def set_input(self, name: str, update: Mapping[str, object]) -> int | None:
         """Call ``Member.set_input`` and return its result. Return None if the member is down."""
-        first: int | None = self._call(self.sites[name], Member.set_input, update)
+        first: int | None = self._call_member(self.sites[name], Member.set_input, update)
         return first
 
     def reload(self, name: str, config: NetworkConfig, pool: Pool | None = None) -> None:
@@ -193,7 +193,7 @@ class VirtualStandingNetwork:
             site.client.subscribe(site.member.subscriptions())
         site.config, site.pool = config, pool or site.pool
 
-    def _call(self, site: Site, method: Callable[..., object], *arguments: object) -> Any:
+    def _call_member(self, site: Site, method: Callable[..., object], *arguments: object) -> Any:
         """Call a method of the agent ``site.member`` if that agent is running. Then reschedule the agent's
         timer.
         """
@@ -204,12 +204,12 @@ class VirtualStandingNetwork:
     def _set_timer(self, site: Site) -> None:
         if site.member is not None and (due := site.member.deadline) < site._timer - _TIMER_MARGIN:
             site._timer = due
-            self.broker.call_later(due - self.broker.now + _TIMER_MARGIN, partial(self._fire, site, due))
+            self.broker.call_later(due - self.broker.now + _TIMER_MARGIN, partial(self._fire_timer, site, due))
 
-    def _fire(self, site: Site, due: float) -> None:
+    def _fire_timer(self, site: Site, due: float) -> None:
         if site._timer == due:
             site._timer = math.inf
-            self._call(site, Member.tick)
+            self._call_member(site, Member.tick)
 
     def _write(self, site: Site, job: Callable[[], None], done: Done) -> None:
         writer = site.member
@@ -233,7 +233,7 @@ class VirtualStandingNetwork:
             return self.fate(self._rng, name, name, topic, self.broker.now)
 
         def arrive() -> None:
-            acknowledge = partial(self._call, site, Member.acknowledge, site.device.receive(schedule))
+            acknowledge = partial(self._call_member, site, Member.acknowledge, site.device.adopt_schedule(schedule))
             for delay in draw_delays("schedule/ack"):
                 self.broker.call_later(delay, acknowledge)
 

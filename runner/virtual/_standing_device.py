@@ -34,16 +34,16 @@ class VirtualDevice:
         self.limit: Vector = ()
         self._timer = 0
 
-    def receive(self, schedule: Schedule) -> str:
+    def adopt_schedule(self, schedule: Schedule) -> str:
         """Adopt a schedule if it is newer than the current one. Return the id of the schedule now in
         force, which serves as the acknowledgement.
         """
         if self.schedule is None or schedule.revision > self.schedule.revision:
             self.schedule = schedule
-            self.check_clock()
+            self.apply_current_limit()
         return self.schedule.id
 
-    def check_clock(self) -> None:
+    def apply_current_limit(self) -> None:
         """Apply the usage limit that the schedule sets for the current time, and reset the timer for the
         next change. Call this after changing the device's clock.
         """

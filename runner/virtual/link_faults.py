@@ -26,11 +26,11 @@ def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -
         free: whether agents run asynchronously. A slow agent then ticks less often (see ``slowed``) and its
             messages get no extra delay.
     """
-    rates = Rates().changed(
+    rates = Rates().with_overrides(
         loss=faults.loss, duplicate=faults.duplicate, reorder=faults.reorder, delay=faults.delay
     )
     by_link = {
-        link: rates.changed(
+        link: rates.with_overrides(
             loss=other.loss, duplicate=other.duplicate, reorder=other.reorder, delay=other.delay
         )
         for other in faults.link

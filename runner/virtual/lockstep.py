@@ -119,7 +119,7 @@ def run_stepped(
         says = spoken.says
         if stopped():
             raise Interrupted("stopped")
-        recorder.take(round_, spoken)
+        recorder.record_round(round_, spoken)
         if spoken.private:
             private.update(spoken.private)
         now = time.monotonic()

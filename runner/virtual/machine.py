@@ -27,7 +27,7 @@ class Machine:
         self._free_at = 0.0
         self.mean = work + 0.5 * DISTURBED * stall
 
-    def turn(self, now: float) -> float:
+    def queue_work(self, now: float) -> float:
         """Queue one piece of an agent's work, of random duration, on the simulated CPU. Return the seconds
         until it completes, including the wait for earlier work.
         """

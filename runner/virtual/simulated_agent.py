@@ -68,18 +68,18 @@ class Incarnation:
             incarnation=number,
             store=store,
             snapshot_every=world.snapshot_every,
-            ask=self.ask,
+            ask=self.request_retained,
         )
         self._switchboard = Dispatcher(part.run, [self.agent])
-        self.wake()
-        self._will = Will(topics.status(part.run, part.agent), self.agent.announcer.will())
+        self.schedule_wake_up()
+        self._will = Will(topics.status(part.run, part.agent), self.agent.announcer.last_will())
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Publish a message if this process is alive and connected."""
         if self.client is not None and self.alive:
             self.client.publish(topic, payload, retain=retain)
 
-    def ask(self, names: Sequence[str]) -> None:
+    def request_retained(self, names: Sequence[str]) -> None:
         """Subscribe again, so that the broker resends the retained messages of these topics."""
         if self.client is not None and self.alive:
             self.client.subscribe(names)
@@ -90,36 +90,36 @@ class Incarnation:
         """
         network = self._world.network
         self.client = network.connect(self.agent.id, self.deliver, self._will)
-        self.client.subscribe(self._switchboard.topics())
-        network.call_later(after, self.hello)
+        self.client.subscribe(self._switchboard.subscribed_topics())
+        network.call_later(after, self.announce)
 
-    def hello(self) -> None:
+    def announce(self) -> None:
         """Announce the agent to its neighbours, at start-up or after a reconnection."""
         if not self.alive or self.client is None:
             return
         if self.missed is not None:
             network = self._world.network
-            network.call_later(max(0.0, self.paused_until - network.now), self.hello)
+            network.call_later(max(0.0, self.paused_until - network.now), self.announce)
             return
         if self._joined:
-            self.agent.reconnected()
+            self.agent.handle_reconnection()
         else:
             self._joined = True
-            self.agent.hello()
+            self.agent.announce_ready()
 
     def deliver(self, topic: str, payload: bytes) -> None:
         """Handle an incoming message. If a shared CPU is simulated, first wait for the agent's turn on it."""
         if self._world.machine is None:
-            self._take(topic, payload)
+            self._handle_or_queue(topic, payload)
         else:
-            self._in_turn(partial(self._take, topic, payload))
+            self._run_on_cpu(partial(self._handle_or_queue, topic, payload))
 
-    def _in_turn(self, action: Callable[[], None]) -> None:
+    def _run_on_cpu(self, action: Callable[[], None]) -> None:
         network, machine = self._world.network, self._world.machine
         assert machine is not None
-        network.call_later(machine.turn(network.now), action)
+        network.call_later(machine.queue_work(network.now), action)
 
-    def _take(self, topic: str, payload: bytes) -> None:
+    def _handle_or_queue(self, topic: str, payload: bytes) -> None:
         """Pass a received message to the agent, or queue it if the agent is paused."""
         if not self.alive:
             return  # the agent was killed while the message was queued
@@ -136,37 +136,37 @@ class Incarnation:
             watcher.stepped(now, self.agent)
         if (stall := self.agent.conversation.rejections.stall) is not None:
             raise Stalled(stall)
-        self.wake()
+        self.schedule_wake_up()
 
-    def wake(self) -> None:
+    def schedule_wake_up(self) -> None:
         """Schedule a wake-up at the agent's next deadline, if the agent needs exact timing. Otherwise the
         simulator's periodic check of all timers handles that deadline.
 
         Asynchronous ticks and retransmissions after message loss need this precision.
         """
         agent = self.agent
-        if (agent.state is GONE and not agent.still_calling) or not (
-            agent.free or (self._world.prompt and agent.eager)
+        if (agent.state is GONE and not agent.sends_heartbeats_when_done) or not (
+            agent.is_asynchronous or (self._world.prompt and agent.needs_precise_timer)
         ):
             return
         network, at = self._world.network, agent.deadline
         if at < self._wakes_at:
             self._wakes_at = at
-            network.call_later(max(RESOLUTION, at - network.now), partial(self._woken, at))
+            network.call_later(max(RESOLUTION, at - network.now), partial(self._on_wake_up, at))
 
-    def _woken(self, at: float) -> None:
+    def _on_wake_up(self, at: float) -> None:
         if at != self._wakes_at:
             return  # this wake-up was superseded by one with an earlier deadline
         self._wakes_at = math.inf
         if self.alive and self.missed is None:
-            self.tick(self._world.network.now)
-            if self.agent.free:
+            self.run_expired_timers(self._world.network.now)
+            if self.agent.is_asynchronous:
                 # End the simulated process now if its agent has finished. The simulator checks periodically
                 # whether synchronous agents have finished, but has no such check for asynchronous agents.
                 self._exit_when_gone()
-            self.wake()
+            self.schedule_wake_up()
 
-    def tick(self, now: float) -> None:
+    def run_expired_timers(self, now: float) -> None:
         """Run the agent's expired timers. If a shared CPU is simulated, first wait for the agent's turn on
         it.
         """
@@ -174,13 +174,13 @@ class Incarnation:
             self._look(now)
         elif not self._waits and now >= self.agent.deadline:
             self._waits = True
-            self._in_turn(self._looks)
+            self._run_on_cpu(self._looks)
 
     def _looks(self) -> None:
         self._waits = False
         if self.alive:
             self._look(self._world.network.now)
-            self.wake()
+            self.schedule_wake_up()
 
     def _look(self, now: float) -> None:
         self._exit_when_gone()

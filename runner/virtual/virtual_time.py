@@ -89,9 +89,9 @@ def run_virtual(
     reports: dict[str, dict[str, Any]] = {}
 
     def killed(agent: Agent) -> None:
-        lives.heard(agent.id, counts(agent))
+        lives.update_counters(agent.id, counts(agent))
         if agent.id not in world.lost:
-            lives.restarted(agent.id)
+            lives.count_restart(agent.id)
         elif agent.conversation.finished:
             reports[agent.id] = dict(describe(agent))
 
@@ -131,14 +131,14 @@ def run_virtual(
                 raise Interrupted("stopped")
             if time.monotonic() - watched_at > WATCH_EVERY:
                 tell()
-        return world.all_gone()
+        return world.all_finished()
 
     def report() -> None:
-        if not free or not any(agent.suspects() for agent in world.agents.values()):
+        if not free or not any(agent.suspected_neighbours() for agent in world.agents.values()):
             all_there[0] = network.now
         elif network.now - all_there[0] > patience:
-            raise RunFailed(f"no progress for {patience:g} virtual s: {world.waiting()}")
-        record.take(world.agents, network.now)
+            raise RunFailed(f"no progress for {patience:g} virtual s: {world.describe_blocked_agent()}")
+        record.collect_telemetry(world.agents, network.now)
         tell()
         network.call_later(TELEMETRY_EVERY, report)
 
@@ -150,10 +150,10 @@ def run_virtual(
         raise RunFailed(str(error)) from error
     finally:
         # Save the telemetry even if the run failed or was interrupted.
-        record.take(world.agents, network.now, last=True)
+        record.collect_telemetry(world.agents, network.now, last=True)
         record.close()
     for name, agent in world.agents.items():
-        lives.heard(name, counts(agent))
+        lives.update_counters(name, counts(agent))
         reports[name] = dict(describe(agent))
     if roll is not None:
         roll.left, roll.died, roll.joined = world.roll.left, world.roll.died, world.roll.joined
@@ -177,23 +177,23 @@ class _Record:
         self._writer = ChunkWriter(directory, run) if directory is not None else None
         self._ledger, self._warn = AcknowledgedRows(agents), warn
 
-    def take(self, agents: Mapping[str, Agent], now: float, *, last: bool = False) -> None:
+    def collect_telemetry(self, agents: Mapping[str, Agent], now: float, *, last: bool = False) -> None:
         """Collect and acknowledge the agents' new telemetry."""
         try:
             for name, agent in agents.items():
                 if self._writer is None:
                     agent.telemetry.discard()
                     continue
-                for payload in agent.telemetry.take(now, last=last):
+                for payload in agent.telemetry.take_due_payloads(now, last=last):
                     if (batch := self._ledger.accept(decode_batch(payload, name))) is not None:
                         self._writer.append(batch)
-            for name, epoch, origin, rows in self._ledger.receipts():
+            for name, epoch, origin, rows in self._ledger.take_acknowledgements():
                 if name in agents:
-                    agents[name].telemetry.recorded((epoch, origin), rows)
+                    agents[name].telemetry.drop_acknowledged((epoch, origin), rows)
         except Malformed as error:
             raise AssertionError(f"our own telemetry is malformed: {error}") from error
         except RecordError as error:
-            self._lost(error)
+            self._on_write_error(error)
 
     def close(self) -> None:
         """Write the telemetry that is still buffered to disk."""
@@ -201,8 +201,8 @@ class _Record:
             if self._writer is not None:
                 self._writer.flush()
         except RecordError as error:
-            self._lost(error)
+            self._on_write_error(error)
 
-    def _lost(self, error: RecordError) -> None:
+    def _on_write_error(self, error: RecordError) -> None:
         self._writer = None
         self._warn(f"the record is incomplete: {error}; the run goes on unrecorded")

@@ -108,15 +108,15 @@ class World:
         self._to_join = {name for event in events if isinstance(event, Join) for name in event.agents}
         for k, name in enumerate(self._numbers):
             if name not in self._to_join:
-                self._begin(name, STAGGER * k / len(self._numbers))
-        self.strike(events)
+                self._start_agent(name, STAGGER * k / len(self._numbers))
+        self.schedule_faults(events)
         if not all(part.free for part in self.parts.values()):
-            self.network.call_later(BEAT, self._beat)
+            self.network.call_later(BEAT, self._check_timers)
 
-    def strike(self, events: Iterable[AnyEvent]) -> None:
+    def schedule_faults(self, events: Iterable[AnyEvent]) -> None:
         """Schedule fault events, with their times counted from now."""
         for event in events:
-            self.network.call_later(event.at, partial(self._strike, event))
+            self.network.call_later(event.at, partial(self._inject_fault, event))
 
     def run(self, limit: float, until: Callable[[], bool] | None = None) -> None:
         """Run until every agent has finished or, if given, until ``until()`` holds.
@@ -125,15 +125,15 @@ class World:
             Stalled: if virtual time passes ``limit``, or an agent keeps rejecting a message that it needs.
         """
         try:
-            self.network.run(self.all_gone if until is None else until, limit)
+            self.network.run(self.all_finished if until is None else until, limit)
         except Stalled as error:
             logs = [agent.conversation.rejections for agent in self.agents.values()]
             if any(log.stall for log in logs):
                 raise
             rejected = [reason for log in logs for reason in log.latest.values()]
-            raise Stalled("; ".join([str(error), self.waiting(), *rejected[:1]])) from None
+            raise Stalled("; ".join([str(error), self.describe_blocked_agent(), *rejected[:1]])) from None
 
-    def all_gone(self) -> bool:
+    def all_finished(self) -> bool:
         """Return whether every agent has finished, except those that died or left permanently."""
         # This method is called after every simulation event, so it stops at the first unfinished agent
         # instead of scanning all agents.
@@ -144,9 +144,9 @@ class World:
             self._unfinished.discard(name)
         # Check all agents again, because an agent that had finished may since have restarted the computation.
         self._unfinished = {name for name in self._numbers if not self._has_left(name)}
-        return not self._unfinished and self.contradiction() is None
+        return not self._unfinished and self.describe_disagreement() is None
 
-    def contradiction(self) -> str | None:
+    def describe_disagreement(self) -> str | None:
         """Describe a pair of neighbours that disagree about being connected, or that are in different
         attempts at the protocol (epochs). Return None if all neighbours agree.
         """
@@ -162,7 +162,7 @@ class World:
         life = self.lives.get(name)
         return name in self.lost if life is None else life.agent.state is GONE
 
-    def waiting(self) -> str:
+    def describe_blocked_agent(self) -> str:
         """Describe the blocked agent with the lowest id and the neighbours that it waits for."""
         for name in self._numbers:
             life = self.lives.get(name)
@@ -172,7 +172,7 @@ class World:
                 return f"agent {name} {'has not joined' if name in self._to_join else 'is dead'}"
             if life.agent.state is not GONE and (awaited := life.agent.waiting_for()):
                 return f"agent {name} waits for {', '.join(awaited)}"
-        return self.contradiction() or "no agent is waiting"
+        return self.describe_disagreement() or "no agent is waiting"
 
     @property
     def agents(self) -> dict[AgentId, Agent]:
@@ -186,23 +186,23 @@ class World:
         life = self.lives.get(name)
         if life is None:
             if down == math.inf:
-                self._lose(name, self.roll.died)
+                self._mark_lost(name, self.roll.died)
             return
         if life.agent.state is GONE:
             return
         loses = forget or self._new_store is None or self.loses_memory
         if down < math.inf and loses and self._may_forget is not None and not self._may_forget(name):
-            self._tell(f"spared {name}")
+            self._notify_observer(f"spared {name}")
             return
-        self._tell(f"{'amnesia' if forget else 'crash'} {name} {down}")
+        self._notify_observer(f"{'amnesia' if forget else 'crash'} {name} {down}")
         life.alive = False
         del self.lives[name]
         if life.client is not None:
             life.client.abort()
         if down < math.inf:
-            self.network.call_later(down, partial(self._begin, name, 0.0))
+            self.network.call_later(down, partial(self._start_agent, name, 0.0))
         else:
-            self._lose(name, self.roll.died)
+            self._mark_lost(name, self.roll.died)
         if self._killed is not None:
             self._killed(life.agent)
         self._numbers[name] += 1
@@ -218,17 +218,17 @@ class World:
             if name not in self.lost and name not in self._to_join:
                 self.network.call_later(BEAT, partial(self.leave, name))
             return
-        self._tell(f"leave {name}")
-        life.agent.quit()
+        self._notify_observer(f"leave {name}")
+        life.agent.leave_permanently()
         if life.client is not None:
             life.client.close()
         life.alive, life.client = False, None
         del self.lives[name]
-        self._lose(name, self.roll.left)
+        self._mark_lost(name, self.roll.left)
         if self._killed is not None:
             self._killed(life.agent)
 
-    def _lose(self, name: AgentId, where: dict[str, float]) -> None:
+    def _mark_lost(self, name: AgentId, where: dict[str, float]) -> None:
         """Mark an agent as permanently lost, unless it is already lost or has not joined yet."""
         if name not in self.lost and name not in self._to_join:
             self.lost.add(name)
@@ -238,27 +238,27 @@ class World:
         """Start an agent that was scheduled to join late."""
         if name not in self._to_join:
             return
-        self._tell(f"join {name}")
+        self._notify_observer(f"join {name}")
         self._to_join.discard(name)
         self.roll.joined[name] = self.network.now
-        self._begin(name, 0.0)
+        self._start_agent(name, 0.0)
 
     def pause(self, name: AgentId, lasts: float) -> None:
         """Pause an agent and queue its incoming messages."""
         life = self.lives.get(name)
         if life is None:
             return
-        self._tell(f"pause {name} {lasts}")
+        self._notify_observer(f"pause {name} {lasts}")
         if life.missed is None:
             life.missed = []
         life.paused_until = max(life.paused_until, self.network.now + lasts)
-        self.network.call_later(lasts, partial(self._go_on, life))
+        self.network.call_later(lasts, partial(self._resume_agent, life))
 
     def kill_broker(self, down: float, *, forget: bool = False) -> None:
         """Simulate a broker crash: close all connections without publishing their MQTT last-will messages.
         The agents reconnect after ``down`` seconds.
         """
-        self._tell(f"broker-kill {down} {forget}")
+        self._notify_observer(f"broker-kill {down} {forget}")
         for name in self._numbers:
             if (life := self.lives.get(name)) is not None and life.client is not None:
                 life.client.close()
@@ -268,12 +268,12 @@ class World:
         self._broker_back = max(self._broker_back, self.network.now + down)
         self.network.call_later(down, self._connect_all)
 
-    def _strike(self, event: AnyEvent) -> None:
+    def _inject_fault(self, event: AnyEvent) -> None:
         self._happens(event)
         match event:
             case Crash():
                 for name in event.agents:
-                    self.kill(name, event.seconds)
+                    self.kill(name, event.downtime)
             case Amnesia():
                 for name in event.agents:
                     self.kill(name, event.down, forget=True)
@@ -291,9 +291,9 @@ class World:
             case Cut() | Partition():
                 # Only report this fault to the simulation's observer. No action is needed here, because the
                 # virtual network itself drops the messages on cut links.
-                self._tell(f"{event.kind} {event.lasts}")
+                self._notify_observer(f"{event.kind} {event.lasts}")
 
-    def _begin(self, name: AgentId, hello_after: float) -> None:
+    def _start_agent(self, name: AgentId, hello_after: float) -> None:
         if name in self.lost:
             return
         if self._new_store is not None and name not in self.stores:
@@ -302,33 +302,33 @@ class World:
         if self.network.now >= self._broker_back:
             life.connect(hello_after)
         if self._numbers[name]:
-            self._tell(f"back {name}")
+            self._notify_observer(f"back {name}")
 
-    def _go_on(self, life: Incarnation) -> None:
+    def _resume_agent(self, life: Incarnation) -> None:
         if not life.alive or self.network.now < life.paused_until or life.missed is None:
             return  # the agent was killed, or its pause was extended
-        self._tell(f"goes on {life.agent.id}")
+        self._notify_observer(f"goes on {life.agent.id}")
         missed, life.missed = life.missed, None
         for topic, payload in missed:
             life.deliver(topic, payload)
-        life.wake()
+        life.schedule_wake_up()
 
     def _connect_all(self) -> None:
         if self.network.now < self._broker_back:
             return  # the broker was killed again in the meantime
-        self._tell("broker back")
+        self._notify_observer("broker back")
         for k, name in enumerate(self._numbers):
             life = self.lives.get(name)
             if life is not None and life.alive and life.client is None:
                 life.connect(STAGGER * k / len(self._numbers))
 
-    def _beat(self) -> None:
+    def _check_timers(self) -> None:
         now = self.network.now
         for name in self._numbers:
-            if (life := self.lives.get(name)) is not None and not life.agent.free:
-                life.tick(now)
-        self.network.call_later(BEAT, self._beat)
+            if (life := self.lives.get(name)) is not None and not life.agent.is_asynchronous:
+                life.run_expired_timers(now)
+        self.network.call_later(BEAT, self._check_timers)
 
-    def _tell(self, what: str) -> None:
+    def _notify_observer(self, what: str) -> None:
         if self.watcher is not None:
             self.watcher.happened(self.network.now, what)

@@ -373,7 +373,7 @@ async def test_only_the_servers_own_words_tell_that_its_store_fails(scratch, tmp
             assert await run.unstored == said
         assert quoted in run.log
     finally:
-        await run.end()
+        await run.stop_and_clean_up()
 
 
 async def test_log_that_grows_keeps_its_end_only(monkeypatch, scratch, tmp_path_factory):
@@ -387,13 +387,13 @@ async def test_log_that_grows_keeps_its_end_only(monkeypatch, scratch, tmp_path_
     try:
         await run.start([str(program)])
         async with asyncio.timeout(WAIT):
-            while "all said" not in run.log_end:  # noqa: ASYNC110  # no event to await
+            while "all said" not in run.log_tail:  # noqa: ASYNC110  # no event to await
                 await asyncio.sleep(0.01)
         kept = sum(path.stat().st_size for path in run.directory.iterdir())
         assert 4e6 < kept < 9e6
         assert f"{149_999:099}\nall said" in run.log
     finally:
-        await run.end()
+        await run.stop_and_clean_up()
     assert list(scratch.iterdir()) == []
 
 
@@ -417,7 +417,7 @@ async def test_server_with_much_to_say_at_its_end_is_heard_out(monkeypatch, scra
     async with asyncio.timeout(WAIT):
         while not run.log:  # noqa: ASYNC110  # no event to await
             await asyncio.sleep(0.01)
-    await run.end()
+    await run.stop_and_clean_up()
     assert said_all.exists()
     assert list(scratch.iterdir()) == []
 

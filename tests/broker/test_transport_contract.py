@@ -316,7 +316,7 @@ async def test_a_socket_that_closes_before_a_pending_write_is_not_registered(mak
         await client.transport.open(WAIT)
         inner = client.transport._client
         inner._client.publish(SAY_A, b"x")
-        inner.shut()
+        inner.shut_down_socket()
         inner._client.loop_read()
         await client.until(lambda: client.lost)
     assert errors == []

@@ -81,12 +81,12 @@ def test_a_client_is_known_by_what_it_says_when_it_connects(will, user):
 
 def test_weather_keeps_its_probabilities():
     rng = random.Random(1)
-    fates = [RandomDelivery(loss=0.3, duplicate=0.2).delays(rng) for _ in range(20_000)]
+    fates = [RandomDelivery(loss=0.3, duplicate=0.2).sample_delays(rng) for _ in range(20_000)]
     # The tolerance 0.013 is four standard deviations of a proportion over 20,000 samples.
     assert sum(not fate for fate in fates) / 20_000 == pytest.approx(0.3, abs=0.013)
     assert sum(len(fate) == 2 for fate in fates) / 20_000 == pytest.approx(0.7 * 0.2, abs=0.013)
-    assert all(0.1 <= d <= 0.2 for d in RandomDelivery(delay=(0.1, 0.2)).delays(rng))
-    assert list(RandomDelivery().delays(rng)) == [0.0]
+    assert all(0.1 <= d <= 0.2 for d in RandomDelivery(delay=(0.1, 0.2)).sample_delays(rng))
+    assert list(RandomDelivery().sample_delays(rng)) == [0.0]
 
 
 def test_the_proxy_refuses_what_it_cannot_read_and_to_be_seen_from_outside():

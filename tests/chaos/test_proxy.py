@@ -55,7 +55,7 @@ async def net(**how: Any) -> AsyncIterator[Net]:
 
 
 def only_down(weather: RandomDelivery) -> Any:
-    return lambda rng, client, up, topic: AT_ONCE if up or topic != SAY else weather.delays(rng)
+    return lambda rng, client, up, topic: AT_ONCE if up or topic != SAY else weather.sample_delays(rng)
 
 
 async def say(net: Net, count: int, last: bytes = b"end") -> list[bytes]:
@@ -149,7 +149,7 @@ async def test_a_cut_connection_is_seen_on_both_sides():
     async with net() as n:
         b = await n.connect(READER, STATUS)
         a = await n.connect(SPEAKER, will=Will(STATUS, b"down"))
-        n.proxy.cut()
+        n.proxy.break_connections()
         await a.until(lambda: a.lost)
         b = await n.connect(READER, STATUS)
         # The broker published the disconnected client's last will and retained it for this late subscriber.

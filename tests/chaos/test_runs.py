@@ -155,7 +155,7 @@ async def test_whoever_loses_the_very_first_connection_makes_another(
     spy: Spy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     accepted: list[Any] = []
-    accept = Proxy._accepted
+    accept = Proxy._on_client_accepted
 
     def lose_the_first(self: Proxy, client: Any) -> None:
         accept(self, client)
@@ -163,7 +163,7 @@ async def test_whoever_loses_the_very_first_connection_makes_another(
         if len(accepted) <= 12:
             client.abort()
 
-    monkeypatch.setattr(Proxy, "_accepted", lose_the_first)
+    monkeypatch.setattr(Proxy, "_on_client_accepted", lose_the_first)
     told, warnings = await disturbed(RING, "faults.delay=[0.0,0.001]")
     assert told == await undisturbed(RING, tmp_path)
     assert len(accepted) == 24

@@ -54,7 +54,7 @@ def test_the_search_alone_comes_near_to_the_best_response(case):
     wrong = nash[agent].copy()
     wrong[0] += 0.5
     best, start = looking.payoff(nash[agent]), looking.payoff(wrong)
-    reached, _ = looking.climb(wrong)
+    reached, _ = looking.improve_by_line_searches(wrong)
     assert start < best
     assert best - reached <= 0.02 * (best - start)
     assert reached <= best + 1e-9 * max(1.0, abs(best))

@@ -61,7 +61,7 @@ def serving(files, issued, ca=None):
 def test_a_server_is_known_under_its_names(files, name):
     authority = Authority("test", 30)
     ca = files("ca.pem", authority.certificate)
-    server = serving(files, authority.server(["broker", "localhost", "127.0.0.1", "::1"]))
+    server = serving(files, authority.issue_server_certificate(["broker", "localhost", "127.0.0.1", "::1"]))
     handshake(server, tls.context(Address(name, 1, tls=True, ca=ca)), name)
 
 
@@ -69,7 +69,7 @@ def test_and_under_no_other(files):
     authority = Authority("test", 30)
     address = Address("localhost", 8883, tls=True, ca=files("ca.pem", authority.certificate))
     with pytest.raises(ssl.SSLCertVerificationError) as failed:
-        handshake(serving(files, authority.server(["broker"])), tls.context(address), "localhost")
+        handshake(serving(files, authority.issue_server_certificate(["broker"])), tls.context(address), "localhost")
     said = str(tls.explained(failed.value, address))
     assert said.startswith("mqtts://localhost:8883: the broker's certificate is for another name")
     assert said.endswith("expected one for 'localhost'")
@@ -92,7 +92,7 @@ def test_an_authority_that_was_named_may_lack_extensions_that_python_3_13_asks_f
 def test_a_certificate_of_another_authority_is_refused(files):
     address = Address("broker", 8883, tls=True, ca=files("ca.pem", Authority("one", 30).certificate))
     with pytest.raises(ssl.SSLCertVerificationError) as failed:
-        handshake(serving(files, Authority("two", 30).server(["broker"])), tls.context(address), "broker")
+        handshake(serving(files, Authority("two", 30).issue_server_certificate(["broker"])), tls.context(address), "broker")
     assert f"is not signed by ca = {address.ca}" in str(tls.explained(failed.value, address))
 
 
@@ -101,7 +101,7 @@ def test_a_certificate_of_other_days_is_refused(files, start):
     authority = Authority("test", 1, start)
     address = Address("broker", 8883, tls=True, ca=files("ca.pem", authority.certificate))
     with pytest.raises(ssl.SSLCertVerificationError) as failed:
-        handshake(serving(files, authority.server(["broker"])), tls.context(address), "broker")
+        handshake(serving(files, authority.issue_server_certificate(["broker"])), tls.context(address), "broker")
     said = str(tls.explained(failed.value, address))
     assert "cannot be used today" in said
     assert "expired" in said or "not yet valid" in said
@@ -110,9 +110,9 @@ def test_a_certificate_of_other_days_is_refused(files, start):
 def test_a_client_shows_who_it_is(files):
     authority = Authority("test", 30)
     ca = files("ca.pem", authority.certificate)
-    cert, key = files.issued("guest", authority.client("guest"))
+    cert, key = files.issued("guest", authority.issue_client_certificate("guest"))
     address = Address("broker", 8883, tls=True, ca=ca, cert=cert, key=key)
-    _, seen = handshake(serving(files, authority.server(["broker"]), ca), tls.context(address), "broker")
+    _, seen = handshake(serving(files, authority.issue_server_certificate(["broker"]), ca), tls.context(address), "broker")
     assert seen["subject"] == ((("commonName", "guest"),),)
 
 
@@ -120,12 +120,12 @@ def test_a_client_certificate_is_none_for_a_server(files):
     authority = Authority("test", 30)
     address = Address("broker", 8883, tls=True, ca=files("ca.pem", authority.certificate))
     with pytest.raises(ssl.SSLCertVerificationError):
-        handshake(serving(files, authority.client("broker")), tls.context(address), "broker")
+        handshake(serving(files, authority.issue_client_certificate("broker")), tls.context(address), "broker")
 
 
 @pytest.mark.parametrize("year", [1999, 2020, 2049, 2055])
 def test_the_days_of_a_certificate_are_read_as_openssl_reads_them(files, year):
-    issued = Authority("test", 400, datetime.datetime(year, 5, 6, 7, 8, 9, tzinfo=datetime.UTC)).client("x")
+    issued = Authority("test", 400, datetime.datetime(year, 5, 6, 7, 8, 9, tzinfo=datetime.UTC)).issue_client_certificate("x")
     x509 = pytest.importorskip("cryptography.x509").load_pem_x509_certificate(issued.certificate)
     read = tls._validity("a remark\n" + issued.certificate.decode() + "more")
     assert read == (x509.not_valid_before_utc, x509.not_valid_after_utc)
@@ -137,7 +137,7 @@ def test_the_days_of_a_certificate_are_read_as_openssl_reads_them(files, year):
 @pytest.fixture
 def pair(files):
     authority = Authority("test", 30)
-    return files("ca.pem", authority.certificate), *files.issued("guest", authority.client("guest"))
+    return files("ca.pem", authority.certificate), *files.issued("guest", authority.issue_client_certificate("guest"))
 
 
 def refusal(**paths):
@@ -161,7 +161,7 @@ def test_an_authority_without_a_certificate(files, pair):
 
 def test_the_key_of_another_certificate(files, pair):
     ca, cert, _ = pair
-    _, other = files.issued("other", Authority("test", 30).client("other"))
+    _, other = files.issued("other", Authority("test", 30).issue_client_certificate("other"))
     assert refusal(ca=ca, cert=cert, key=other) == f"key = {other}: is not the private key of cert = {cert}"
 
 
@@ -183,7 +183,7 @@ def test_a_key_with_a_passphrase_does_not_ask_the_terminal(files, pair):
 
 def test_an_expired_client_certificate_is_not_even_shown(files, pair):
     old = Authority("test", 1, NOW - 10 * DAY)
-    cert, key = files.issued("old", old.client("guest"))
+    cert, key = files.issued("old", old.issue_client_certificate("guest"))
     said = refusal(ca=pair[0], cert=cert, key=key)
     assert said.startswith(f"cert = {cert}: valid from ")
     assert said.endswith("expected a certificate that is valid today")

@@ -195,9 +195,9 @@ def test_a_run_with_a_client_certificate_and_with_those_that_do_not_fit(
         assert "client certificate" in refused(*asked)
         assert "needs both" in refused(*asked, *shown[:2])
         assert "No such file" in refused(*asked, "--cert", "none.pem", *shown[2:])
-        stranger = pair(tmp_path, Authority("another", 1).client("guest"))
+        stranger = pair(tmp_path, Authority("another", 1).issue_client_certificate("guest"))
         assert "client certificate" in refused(*asked, *stranger)
-        expired = pair(tmp_path, Authority("old", 1, PAST).client("guest"))
+        expired = pair(tmp_path, Authority("old", 1, PAST).issue_client_certificate("guest"))
         assert "expected a certificate that is valid today" in refused(*asked, *expired)
 
 
@@ -210,7 +210,7 @@ def test_a_run_with_a_client_certificate_and_with_those_that_do_not_fit(
     ids=["for another name", "expired"],
 )
 def test_a_broker_s_certificate_that_does_not_fit(mosquitto, compose, refused, authority, name, said):
-    issued = authority.server([name])
+    issued = authority.issue_server_certificate([name])
     changed = {"ca": authority.certificate, "broker": issued.certificate, "broker_key": issued.key}
     with broker_of(compose(guest="certificate"), **changed) as asked:
         for client in ("gmqtt", "aiomqtt"):

@@ -129,23 +129,23 @@ def test_who_waits_for_whom_is_told(heard):
     for agent in AGENTS:
         heard.report(agent, "progress", round=5)
     heard.report(LEAF, "progress", round=4)
-    assert heard.watch.stuck() == f"agent {LEAF} (playing, round 4) waits for {HUB}"
+    assert heard.watch.describe_stall() == f"agent {LEAF} (playing, round 4) waits for {HUB}"
 
 
 def test_agents_never_heard_of_are_named(heard):
     for agent in AGENTS[:-1]:
         heard.report(agent, "progress")
-    assert heard.watch.stuck() == f"no report was received from agent {AGENTS[-1]}"
-    assert Heard().watch.stuck() == "no agent has reported"
+    assert heard.watch.describe_stall() == f"no report was received from agent {AGENTS[-1]}"
+    assert Heard().watch.describe_stall() == "no agent has reported"
 
 
 def test_the_dead_are_those_whose_connection_was_lost_before_a_result(heard):
     heard.status(LEAF, DOWN)
     heard.status(HUB, DOWN)
-    assert heard.watch.dead() == f"the connection of agent {HUB}, {LEAF} was lost before it had a result"
+    assert heard.watch.describe_disconnected() == f"the connection of agent {HUB}, {LEAF} was lost before it had a result"
     heard.status(HUB, UP)
     heard.report(LEAF, "result")
-    assert heard.watch.dead() == ""
+    assert heard.watch.describe_disconnected() == ""
 
 
 def test_a_store_that_fails_is_warned_of_once(heard):
@@ -217,4 +217,4 @@ def test_what_is_read_can_be_shown(what, data):
 
         progress = Progress(Console(quiet=True), AGENTS)
         progress.update(LEAF, content)
-        progress.facts()
+        progress.panel_lines()

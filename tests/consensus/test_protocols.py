@@ -122,7 +122,7 @@ def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, s
     for result in expected.results.values():
         assert result.satisfied
         assert result.agents == len(GRAPH)
-        error = truth.error(primitive, result.value, result.diameter)
+        error = truth.max_error(primitive, result.value, result.diameter)
         assert error == 0.0 if result.exact else error <= 1e-6
 
 
@@ -141,7 +141,7 @@ def test_a_run_in_free_mode_surveys_works_and_stops_with_no_barrier(primitive, r
         net.step()
         assert net.ticks < 3000
     truth = ConsensusProblem({i: (x,) for i, x in X.items()})
-    assert max(truth.error(primitive, r.value) for r in net.results.values()) <= 1e-6
+    assert max(truth.max_error(primitive, r.value) for r in net.results.values()) <= 1e-6
     assert {r.agents for r in net.results.values()} == {len(GRAPH)}
     assert len({r.stopped for r in net.results.values()}) == 1
     assert net.rejected == 0
@@ -170,7 +170,7 @@ def test_a_free_run_over_a_network_with_loss_ends_with_the_right_result(primitiv
     truth = ConsensusProblem({i: (x,) for i, x in X.items()})
     for result in results.values():
         assert result.satisfied
-        error = truth.error(primitive, result.value)
+        error = truth.max_error(primitive, result.value)
         assert error == 0.0 if result.exact else error <= 1e-6
     assert len({r.stopped for r in results.values()}) == 1
 
@@ -275,7 +275,7 @@ def test_the_yardstick_is_exact_and_refuses_nonsense():
     assert (truth.sum, truth.mean, truth.minimum, truth.maximum) == (
         (1.0, 6.0), (1.0 / 3, 2.0), (-1e100, 1.0), (1e100, 3.0)
     )  # fmt: skip
-    assert truth.error("ratio", ()) == math.inf
+    assert truth.max_error("ratio", ()) == math.inf
     for wrong in ({}, {"a": (1.0,), "b": (1.0, 2.0)}, {"a": (math.nan,)}):
         with pytest.raises(ValueError, match="expected"):
             ConsensusProblem(wrong)

@@ -71,7 +71,7 @@ def test_bundled_scenarios_find_what_is_right_in_the_same_rounds_ever(name):
     truth = ConsensusProblem({i: u["value"] for i, u in loaded.utilities.items()})
     first = ended.results[loaded.agents[0]]
     for result in ended.results.values():
-        error = truth.error(first.primitive, result.value, result.diameter)
+        error = truth.max_error(first.primitive, result.value, result.diameter)
         assert error == 0.0 if result.exact else error <= 1e-9
         assert result.satisfied
     if first.primitive == "trimmed":

@@ -118,7 +118,7 @@ def test_learners_end_in_the_market_of_the_utilities_that_are_claimed(place, str
 def test_who_commits_to_a_lie_gains_while_the_others_learn_and_not_while_they_hold():
     report = tried("private", "shift", 0.0, 0.5)
     honest, lie = report.points
-    assert report.held_peaks_at_honesty
+    assert report.honesty_is_best_response
     assert (honest.held["a02"], honest.gains["a02"]) == (0.0, 0.0)
     assert lie.held["a02"] < -0.02
     assert lie.gains["a02"] > 0.02
@@ -164,7 +164,7 @@ def test_deviators_are_played_in_every_mechanism(place):
     agent = PLACES[place][2]
     report = tried(place, "exaggerate", 0.8, 1.0)
     lie, honest = report.points
-    assert report.held_peaks_at_honesty
+    assert report.honesty_is_best_response
     assert lie.held[agent] < 0.0
     assert abs(honest.gains[agent]) <= 1e-9 * report.scale
 
@@ -203,7 +203,7 @@ def test_several_deviators_are_judged_together_and_held_one_by_one():
     alone = tried("private", "shift", 1.0)
     (point,) = together.points
     assert point.held["a02"] == alone.points[0].held["a02"]
-    assert together.total(point.gains) == pytest.approx(sum(point.gains[i] for i in agents))
+    assert together.total_gain(point.gains) == pytest.approx(sum(point.gains[i] for i in agents))
     assert point.gains["a02"] != alone.points[0].gains["a02"]
 
 
@@ -216,8 +216,8 @@ def test_a_contract_that_forgets_to_charge_is_found_out(monkeypatch):
 
     monkeypatch.setattr(Contract, "outcome", free)
     report = tried("private", "shift", 0.0, 1.0)
-    assert not report.held_peaks_at_honesty
-    assert report.best_held[2] == 1.0
+    assert not report.honesty_is_best_response
+    assert report.best_unilateral_deviation[2] == 1.0
 
 
 def test_the_virtual_network_gives_the_same_bits():

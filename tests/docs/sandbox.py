@@ -287,7 +287,7 @@ def _parsers():
 
 
 def _check_usage(arguments: list[str]) -> None:
-    known = {option for action in _parser(arguments[0])._actions for option in action.option_strings}
+    known = {option for action in _parser(arguments[0])._action_values for option in action.option_strings}
     for option in re.findall(r"--[a-z-]+", " ".join(arguments[1:])):
         assert option in known, f"vicinal {arguments[0]}: no option {option}"
 

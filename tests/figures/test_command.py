@@ -148,7 +148,7 @@ def test_of_a_run_that_was_cut_off_there_is_what_was_recorded(
     (whole,) = open_runs([run])
     (run / "result.json").unlink()
     (cut,) = open_runs([run])
-    assert cut.play == whole.play
+    assert cut.first_round_after_setup == whole.first_round_after_setup
     # Compare approximately, because the final result is one step newer than the last recorded measurement.
     ended = whole.quantities[0].values
     assert {i: x for i, (x,) in cut.quantities[0].values.items()} == pytest.approx(

@@ -97,7 +97,7 @@ def test_the_distance_of_a_consensus_is_that_of_the_worst_estimate(runs: dict[st
 
 def test_the_taxes_of_some_agents_are_not_shown_as_the_budget_of_all(runs: dict[str, Path]):
     whole, part = opened(runs, "private"), opened(runs, "summary")
-    assert "70 of 127 agents" in part.partly
+    assert "70 of 127 agents" in part.partial_recording_suffix
     assert any("taxes" in curve.text for curve in _curves(whole))
     assert not any("taxes" in curve.text for curve in _curves(part))
 

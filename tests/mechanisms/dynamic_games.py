@@ -36,7 +36,7 @@ def terms(**more):
     """Return the equilibrium solver's settings for the public-good test game, with overrides from
     ``more``.
     """
-    return SolverSettings.of(rules(0.0, **more))
+    return SolverSettings.from_rules(rules(0.0, **more))
 
 
 def drawn_game(seed, agents=2, *, moving=True):

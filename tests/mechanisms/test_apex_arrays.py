@@ -75,8 +75,8 @@ def test_certificates_agree_with_bisection(seed):
     bids = {i: result.bids for i, result in results.items()}
     replay = VotingReplay(parts["a00"].rules, {i: p.private for i, p in parts.items()}, bids)
     for i, result in results.items():
-        expected = replay.menu(i).certificate(
-            replay.utilities(i), replay.had(i), replay.budget, replay.terms.cap
+        expected = replay.deviation_menu(i).bound_deviation_gain(
+            replay.utilities(i), replay.realised_utility(i), replay.budget, replay.terms.cap
         )
         found = result.regret, result.bound, result.best / replay.terms.unit
         assert found == pytest.approx(astuple(expected), rel=1e-9, abs=1e-9)

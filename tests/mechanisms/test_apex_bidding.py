@@ -46,12 +46,12 @@ def test_no_rule_overdraws_whatever_it_is_charged(rule, lag, seed, beta):
         terms, bidder(rule), lambda b: ballot.ceiling(b, beta), lambda c: ballot.highest(c, beta)
     )
     for t in range(terms.rounds):
-        purse.bid()
-        if (done := t + 1 - terms.lag_of(t + 1)) >= len(purse.charges):
+        purse.next_bid()
+        if (done := t + 1 - terms.feedback_delay(t + 1)) >= len(purse.charges):
             most = ballot.ceiling(purse.bids[done] / UNIT, beta)
-            purse.charged(most * rng.choice((0.0, 1.0, 1.0, 1.0)), 0.5)
+            purse.record_charge(most * rng.choice((0.0, 1.0, 1.0, 1.0)), 0.5)
     for bid in purse.bids[len(purse.charges) :]:
-        purse.charged(ballot.ceiling(bid / UNIT, beta), 0.5)
+        purse.record_charge(ballot.ceiling(bid / UNIT, beta), 0.5)
     assert purse.spent <= terms.rounds * terms.budget * (1 + 1e-9)
 
 
@@ -76,7 +76,7 @@ def test_a_rule_of_ones_own_is_a_bidder_or_refused():
             return math.nan
 
     purse = TokenBudget(TERMS, Mad(), lambda b: b, lambda c: c)
-    purse.bid()
-    purse.charged(0.0, 0.0)
+    purse.next_bid()
+    purse.record_charge(0.0, 0.0)
     with pytest.raises(ValueError, match="round 1: the rule bids nan; expected a number"):
-        purse.bid()
+        purse.next_bid()

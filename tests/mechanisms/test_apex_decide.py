@@ -77,7 +77,7 @@ def test_spare_items_double_the_rounds():
 
 def test_an_agent_with_one_permitted_partner_is_not_called_indifferent():
     loaded = load("match left.csv right.csv --forbid Ben Y")
-    assert loaded.family.forecast(loaded.game()) is None
+    assert loaded.family.precheck_game(loaded.game()) is None
 
 
 def test_too_few_places_add_an_item_for_nothing_with_a_notice():
@@ -127,7 +127,7 @@ def test_prices_with_forbidden_pairs_match_an_enumeration():
         )
         bids = tuple(rng.choice([0, 1, 3, 4000], 4) * UNIT)
         permitted = orders[~banned[np.arange(4), orders[:, :4]].any(axis=1)]
-        values, found = market.weights(bids)[0][np.arange(5), permitted], settle(market, bids)
+        values, found = market.bid_weighted_utilities(bids)[0][np.arange(5), permitted], settle(market, bids)
         assert found.column.tolist() == permitted[values.sum(axis=1).argmax()].tolist()
         for i, j in np.ndindex(4, 5):
             others, gets = values.sum(axis=1) - values[:, i], permitted[:, i] == j

@@ -79,13 +79,13 @@ def test_nearly_identical_agents_take_turns_at_one_prize():
 
 def test_the_draw_follows_the_shared_lottery():
     market = AssignmentMarket(tuple((i, 0, (UNIT, 5, 0)) for i in "abc"), None, symmetric=True)
-    draws = np.array([[market.draw([(UNIT,) * 3], k / 600, i) for i in "abc"] for k in range(600)])
+    draws = np.array([[market.draw_matrix_index([(UNIT,) * 3], k / 600, i) for i in "abc"] for k in range(600)])
     assert (np.sort(draws) == [0, 1, 2]).all()
     assert (draws == 0).mean(axis=0) == pytest.approx(1 / 3, abs=0.06)
 
 
 def test_ties_by_id_fail_equal_treatment(monkeypatch, request):
-    monkeypatch.setattr(AssignmentMarket, "pools", lambda self, bids: None)
+    monkeypatch.setattr(AssignmentMarket, "equal_treatment_groups", lambda self, bids: None)
     request.addfinalizer(market_of.cache_clear)
     assert verdicts(judged(*play("items", [[9, 2, 1]] * 3, cap=0.5)))["equal-treatment"] == "fail"
 
@@ -181,6 +181,6 @@ def test_a_broken_promise_fails_its_law(law, fields):
 
 
 def test_false_reports_expose_an_understated_certificate(monkeypatch):
-    monkeypatch.setattr(AssignmentMenu, "certificate", lambda *arguments: Certificate(0.0, 0.0, 0.0))
+    monkeypatch.setattr(AssignmentMenu, "bound_deviation_gain", lambda *arguments: Certificate(0.0, 0.0, 0.0))
     loaded, run = play("items", [[2, 1]] * 2, rounds=8, cap=0.5)
     assert verdicts(judged(loaded, replace(run, thorough=True)))["best-deviation"] == "fail"

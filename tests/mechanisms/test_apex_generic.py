@@ -57,10 +57,10 @@ def test_runs_agree_with_the_special_cases(problem, name, keys, tmp_path):
 
 def test_charges_equal_their_closed_forms():
     menu = OptimiserMenu(Voting(), SCORES, 0, 0.0)
-    without, lottery = menu.decide([0.0, 1.0, 2.0]), menu.decide([0.5, 1.0, 2.0])
-    assert menu.price(1, lottery, 0.5) == pytest.approx(lottery @ np.log(lottery / without), rel=1e-10)
+    without, lottery = menu.compute_next_outcome([0.0, 1.0, 2.0]), menu.compute_next_outcome([0.5, 1.0, 2.0])
+    assert menu.vcg_charge(1, lottery, 0.5) == pytest.approx(lottery @ np.log(lottery / without), rel=1e-10)
     variance = np.cov(np.array(SCORES[0]) / 8, aweights=lottery, ddof=0)
-    assert menu.quadratic_price(0.5) == pytest.approx(0.5**2 / 2 * variance, rel=1e-10)
+    assert menu.approximate_vcg_charge(0.5) == pytest.approx(0.5**2 / 2 * variance, rel=1e-10)
 
 
 def test_quadratic_charges_approximate_exact_ones(tmp_path):

@@ -101,10 +101,10 @@ def test_no_false_report_beats_the_certificate(sides):
     scores = [rng.random(k).tolist() for k in ([5] * 5 if sides is None else [3, 3, 2, 2, 2])]
     results, again = play(nx.cycle_graph(5), scores, sides, rounds=200)
     for agent, result in results.items():
-        assert result.mark == again.mark()
-        assert result.spent == pytest.approx(again.spent(agent), abs=1e-9)
-        assert again.certificate(agent).bound == pytest.approx(result.bound, abs=1e-12)
-        assert again.misreported(agent, 60, 0) <= result.bound + 1e-9
+        assert result.mark == again.expected_hash()
+        assert result.spent == pytest.approx(again.total_charge(agent), abs=1e-9)
+        assert again.bound_deviation_gain(agent).bound == pytest.approx(result.bound, abs=1e-12)
+        assert again.best_misreport_gain(agent, 60, 0) <= result.bound + 1e-9
 
 
 def test_two_pairs_that_want_the_same_partner_take_turns():

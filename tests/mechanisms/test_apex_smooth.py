@@ -64,8 +64,8 @@ def test_two_pairs_bid_what_the_closed_form_says():
     for agent, result in results.items():
         assert result.bids[180] / 2**20 == pytest.approx(expected, abs=1e-3)
         assert result.allocation == pytest.approx((0.5, 0.5), abs=1e-6)
-        assert result.mark == again.mark()
-        assert result.spent == pytest.approx(again.spent(agent), abs=1e-9)
+        assert result.mark == again.expected_hash()
+        assert result.spent == pytest.approx(again.total_charge(agent), abs=1e-9)
 
 
 def test_common_ranks_on_both_sides_give_everybody_an_equal_chance_of_everybody():
@@ -83,6 +83,6 @@ def test_no_false_report_beats_the_certificate_of_a_lottery(kind):
     more = {"regulariser": kind, "beta": 0.2, "rule": "mult"}
     results, again = play(nx.cycle_graph(4), scores, rounds=30, **more)
     result = results["a01"]
-    assert again.certificate("a01").bound == pytest.approx(result.bound, abs=1e-9)
-    assert again.misreported("a01", 5, 0) <= result.bound + 1e-6
+    assert again.bound_deviation_gain("a01").bound == pytest.approx(result.bound, abs=1e-9)
+    assert again.best_misreport_gain("a01", 5, 0) <= result.bound + 1e-6
     assert result.spent <= result.budget

@@ -82,7 +82,7 @@ def test_utility_and_charge_grow_with_the_bid_and_no_bid_costs_more_than_its_cei
     rng = np.random.default_rng(seed)
     row = np.array(normalised(rng.random(4))) / UNIT
     menu = ballot.VotingMenu(rng.uniform(0, 100, (3, 4)) * float(UNIT) ** 2, np.zeros((3, 4)), beta)
-    (low, cheap), (high, dear) = menu.reporting(row, bid), menu.reporting(row, 1.3 * bid)
+    (low, cheap), (high, dear) = menu.lotteries_and_charges(row, bid), menu.lotteries_and_charges(row, 1.3 * bid)
     assert (high @ row >= low @ row - 1e-12).all()
     assert (dear >= cheap - 1e-9).all()
     assert (cheap <= ballot.ceiling(bid, beta) + 1e-9).all()
@@ -104,15 +104,15 @@ def test_the_outcome_hangs_on_the_bids_and_not_on_the_graph():
 def test_every_wave_sets_out_in_a_step_of_its_own_and_in_time(rounds, lag, depth, patient, passed):
     schedule, back = Schedule(rounds, lag, depth, patient), 2 * depth
     patient = min(patient, rounds - 1)
-    starts = [schedule.start(t) for t in range(rounds)]
+    starts = [schedule.start_step(t) for t in range(rounds)]
     assert all(a < b for a, b in itertools.pairwise(starts))
     for t in range(1, rounds):
         if (counts := t - 1 if t <= patient else max(patient - 1, t - lag)) >= 0:
             assert starts[t] >= starts[counts] + back
-    for step in range(schedule.steps):
+    for step in range(schedule.total_steps):
         known = [t for t, start in enumerate(starts) if start + back <= step]
-        assert schedule.settled(step) == max(known, default=-1)
-        assert schedule.at(step, passed) == (starts.index(step - passed) if step - passed in starts else None)
+        assert schedule.latest_settled_round(step) == max(known, default=-1)
+        assert schedule.round_started_before(step, passed) == (starts.index(step - passed) if step - passed in starts else None)
 
 
 def test_a_crowd_decides_in_every_round_of_messages():
@@ -121,7 +121,7 @@ def test_a_crowd_decides_in_every_round_of_messages():
     Without overlap, each vote among 1,000 voters on a binary tree would take 18 rounds.
     """
     terms, _ = terms_of({**RULES, "rounds": 1000, "lag": None}, 1000)
-    assert Schedule(terms.rounds, terms.lag, 9, terms.patient).steps < 1500
+    assert Schedule(terms.rounds, terms.lag, 9, terms.warm_up_rounds).total_steps < 1500
     assert terms_of({**RULES, "lag": None}, 100)[0].lag == 1
 
 
@@ -159,12 +159,12 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
     bids = {i: r.bids for i, r in results.items()}
     votes = VotingReplay({**RULES, "rounds": 150, "rule": "root"}, own, bids)
     for agent, result in results.items():
-        assert votes.mark() == result.mark
-        assert votes.spent(agent) == pytest.approx(result.spent, abs=1e-9)
-        certificate = votes.certificate(agent)
+        assert votes.expected_hash() == result.mark
+        assert votes.total_charge(agent) == pytest.approx(result.spent, abs=1e-9)
+        certificate = votes.bound_deviation_gain(agent)
         assert certificate.bound == pytest.approx(result.bound, abs=1e-12)
         assert 0.0 <= certificate.regret <= certificate.bound + 1e-9
-        gain = votes.misreported(agent, 60, 0)
+        gain = votes.best_misreport_gain(agent, 60, 0)
         assert gain <= certificate.bound + 1e-9
         assert gain >= certificate.bound - 1e-3
 

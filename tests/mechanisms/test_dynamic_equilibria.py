@@ -28,8 +28,8 @@ def table(delta, **more):
 
     The arrays hold player 1's contribution probabilities and then its values, each for high and low cost.
     """
-    book = solver(rules(delta, endless=True, **more), ["a", "b"]).book()
-    found = book.verify()
+    book = solver(rules(delta, endless=True, **more), ["a", "b"]).solve_policy()
+    found = book.measure_equilibrium_error()
     theta, values = book.tables[0].theta.reshape(11, 11, 8), book.tables[0].values.reshape(11, 11, 4)
     return book, found, theta[..., 1], theta[..., 3], values[..., 0], values[..., 1]
 
@@ -83,8 +83,8 @@ def test_patient_agents_have_an_equilibrium_at_every_belief():
 
 def test_beliefs_without_an_equilibrium_are_named_with_the_best_residual():
     rule = rules(0.5, stages=3, unexpected="keep")
-    book = solver(rule, ["a", "b"]).book()
-    found = book.verify()
+    book = solver(rule, ["a", "b"]).solve_policy()
+    found = book.measure_equilibrium_error()
     assert found.residual > 1e-3
     text = doubtful(book, found)
     assert "no exact solution: at the beliefs a (" in text
@@ -92,8 +92,8 @@ def test_beliefs_without_an_equilibrium_are_named_with_the_best_residual():
 
 
 def test_a_recursion_that_is_cut_off_says_so():
-    book = solver(rules(0.95, endless=True, sweeps=5), ["a", "b"]).book()
-    assert "has not converged: after 5 sweeps" in doubtful(book, book.verify())
+    book = solver(rules(0.95, endless=True, sweeps=5), ["a", "b"]).solve_policy()
+    assert "has not converged: after 5 sweeps" in doubtful(book, book.measure_equilibrium_error())
 
 
 @LAWS
@@ -104,7 +104,7 @@ def test_values_of_actions_are_those_of_a_second_account(seed, agents, moving):
     ahead = rng.normal(size=(where.size, 2 * agents))
     pi = [rng.dirichlet([1.0, 1.0]) for _ in range(agents)]
     gamma = [rng.dirichlet([1.0, 1.0], 2) for _ in range(agents)]
-    found = StageGame(game, where, ahead, 1.0, "keep").worth(
+    found = StageGame(game, where, ahead, 1.0, "keep").action_values(
         [p[:, None] for p in pi], [g[:, :, None] for g in gamma], range(agents)
     )
     axes = (np.arange(5) / 4,) * agents
@@ -135,7 +135,7 @@ def test_nobody_gains_by_any_strategy_where_an_equilibrium_was_found(seed):
     rng = np.random.default_rng(seed)
     priors = {"a": float(rng.uniform(0.1, 0.9)), "b": float(rng.uniform(0.1, 0.9))}
     rule = rules(0.8, stages=2, priors=priors, refine=10)
-    book = solver(rule, ["a", "b"]).book()
+    book = solver(rule, ["a", "b"]).solve_policy()
     everything = reach.reach(book)
     assert reach.gain(everything) <= 1e-6
     # Confirm by brute force: evaluate every plan of each type of agent a against b's equilibrium strategy.
@@ -155,7 +155,7 @@ def test_nobody_gains_by_any_strategy_where_an_equilibrium_was_found(seed):
                     q = p * node.gamma[1][theirs, answer]
                     worth += 0.8 * q * game.rewards[0][kind, theirs, then, answer]
             best = max(best, worth)
-        assert everything.worth(0, reach.best)[kind] == pytest.approx(best, abs=1e-9)
+        assert everything.expected_payoffs(0, reach.best)[kind] == pytest.approx(best, abs=1e-9)
 
 
 @LAWS
@@ -164,7 +164,7 @@ def test_grids_carry_linear_functions_exactly(seed, types, steps):
     rng = np.random.default_rng(seed)
     axis, slope = simplex(types, steps), rng.normal(size=types)
     belief = np.concatenate([rng.dirichlet(np.ones(types), 20), np.eye(types), axis.points]).T
-    places, weights = axis.between(belief)
+    places, weights = axis.interpolation_weights(belief)
     assert min(w.min() for w in weights) >= -1e-12
     assert sum(weights) == pytest.approx(1.0)
     points = sum(w * axis.points[at].T for at, w in zip(places, weights, strict=True))
@@ -188,9 +188,9 @@ def test_beliefs_stay_where_they_are_on_average(seed, unexpected):
 
 def test_three_agents_have_an_equilibrium_and_nobody_gains_by_leaving_it():
     rule = rules(0.9, stages=2, priors={"a": 0.3, "b": 0.5}, players=("a", "b", "c"), prior=0.7, grid=4)
-    book = solver(rule, ["a", "b", "c"]).book()
-    assert book.verify().residual <= 1e-6
-    assert doubtful(book, book.verify()) is None
+    book = solver(rule, ["a", "b", "c"]).solve_policy()
+    assert book.measure_equilibrium_error().residual <= 1e-6
+    assert doubtful(book, book.measure_equilibrium_error()) is None
 
 
 def test_three_actions_are_mixed_where_none_is_best():
@@ -206,7 +206,7 @@ def test_three_actions_are_mixed_where_none_is_best():
             **rules(0.5, stages=2, unexpected="keep"),
             "game": {"kind": "t", "delta": 0.5, "agents": agents},
         }
-        book = solver(rule, ["a", "b"]).book()
-        assert doubtful(book, book.verify()) is None
+        book = solver(rule, ["a", "b"]).solve_policy()
+        assert doubtful(book, book.measure_equilibrium_error()) is None
         for table in book.tables:
             assert table.theta[0] == pytest.approx([*expected, *expected], abs=1e-9)

@@ -63,8 +63,8 @@ def test_all_hold_the_same_public_beliefs_bit_for_bit():
 
 def test_payoffs_of_many_runs_are_on_average_what_the_equilibrium_promises():
     contract = rules(0.8, stages=2, priors={"a": 0.3, "b": 0.4})
-    everything = reach.reach(solver(contract, ["a", "b"]).book())
-    expected = everything.worth(0, reach.played)
+    everything = reach.reach(solver(contract, ["a", "b"]).solve_policy())
+    expected = everything.expected_payoffs(0, reach.played)
     rng, found = np.random.default_rng(1), {0: [], 1: []}
     for seed in range(120):
         mine, theirs = int(rng.random() >= 0.3), int(rng.random() >= 0.4)

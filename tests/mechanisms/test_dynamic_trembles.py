@@ -13,17 +13,17 @@ from vicinal.mechanisms.dynamic.solver import Solver
 def test_game_refused_under_keep_is_solved_at_every_grid_point():
     game = drawn_game(8)
     kept, solved = (
-        Solver(game, terms(unexpected=rule, grid=11, stages=2)).book() for rule in ("keep", "solved")
+        Solver(game, terms(unexpected=rule, grid=11, stages=2)).solve_policy() for rule in ("keep", "solved")
     )
-    assert kept.verify().residual > 0.01
-    assert solved.verify().residual < 1e-9
+    assert kept.measure_equilibrium_error().residual > 0.01
+    assert solved.measure_equilibrium_error().residual < 1e-9
     # Start from the belief at which the solution for unexpected="keep" is not an equilibrium, and play the
     # solution for unexpected="solved". Check independently of the solver that no agent gains by deviating,
     # with beliefs updated as in a real run.
-    book = replace(solved, game=replace(game, prior=kept.verify().at))
+    book = replace(solved, game=replace(game, prior=kept.measure_equilibrium_error().at))
     tree = reach.reach(book)
     (root,), following = tree.stages
     values = reach._read(book, 1, [node.pi for node in following])
     for i, gamma in enumerate(root.gamma):
-        worth = tree._actions(root, i, values[:, 2 * i : 2 * i + 2])
+        worth = tree._action_values(root, i, values[:, 2 * i : 2 * i + 2])
         assert (worth.max(axis=1) - (worth * gamma).sum(axis=1)).max() < 1e-9

@@ -52,18 +52,18 @@ def room(setting, beliefs=TEN, agents=100):
 def test_what_incentives_leave_free_is_as_printed(eps, printed):
     # ``room`` gives the slack in one type's incentive constraint. Double it, because the published number is
     # the sum over both types.
-    assert f"{2 * room(GRID.at(eps)):.4f}" == printed
+    assert f"{2 * room(GRID.with_fairness(eps)):.4f}" == printed
 
 
 def test_incentives_vanish_with_the_reaction_to_types():
-    assert room(GRID.at(0.19988)) > 0.0
-    assert room(GRID.at(0.19989)) == 0.0
-    assert room(GRID.at(1.0)) == 0.0
+    assert room(GRID.with_fairness(0.19988)) > 0.0
+    assert room(GRID.with_fairness(0.19989)) == 0.0
+    assert room(GRID.with_fairness(1.0)) == 0.0
 
 
 def test_the_sufficient_condition_depends_on_whether_the_supplier_counts():
     def h(eps, *, supplier):
-        return externality(GRID.at(eps), TEN, 100, supplier=supplier)
+        return externality(GRID.with_fairness(eps), TEN, 100, supplier=supplier)
 
     assert (f"{h(0.025, supplier=False):.4f}", f"{h(0.026, supplier=False):.4f}") == ("0.0326", "-0.0207")
     assert min(h(eps, supplier=True) for eps in (0.0, 0.05, 0.1, 0.15, 0.1998)) > 0.0
@@ -71,7 +71,7 @@ def test_the_sufficient_condition_depends_on_whether_the_supplier_counts():
 
 @pytest.mark.parametrize(("eps", "printed"), [(0.0, "1.8859"), (0.025, "0.6436"), (0.2, "0.0000")])
 def test_the_least_taxes_are_the_canonical_ones(eps, printed):
-    assert f"{deviation(by_agent(expected.least(GRID.at(eps), TEN, 100, 0.0))):.4f}" == printed
+    assert f"{deviation(by_agent(expected.least(GRID.with_fairness(eps), TEN, 100, 0.0))):.4f}" == printed
 
 
 def test_the_baselines_are_as_printed():
@@ -168,7 +168,7 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
         setting = SharingProblem("corn", types, eps)
         closed = room(setting, beliefs, agents)
         assert closed == pytest.approx(published, abs=6e-5 if len(f"{published:g}") > 5 else 6e-4)
-        assert profiles(setting, beliefs, agents).balanced()[0] == pytest.approx(closed, abs=1e-9)
+        assert profiles(setting, beliefs, agents).solve_balanced_taxes()[0] == pytest.approx(closed, abs=1e-9)
 
 
 def joint(agents, prior):
@@ -183,8 +183,8 @@ def joint(agents, prior):
 
 def test_the_conditions_suffice_and_are_not_necessary():
     apart = joint(2, (0.35, 0.15, 0.15, 0.35))
-    assert not apart.identified()
-    found, taxes = apart.balanced()
+    assert not apart.satisfies_condition_b()
+    found, taxes = apart.solve_balanced_taxes()
     assert f"{found:.4f}" == "0.2281"
     assert max(abs(sum(paid)) for paid in taxes.values()) < 1e-9
 
@@ -195,7 +195,7 @@ def test_drawn_priors_of_two_are_not_identified_and_of_three_are():
         for _ in range(12):
             drawn_ = [rng.uniform(0.05, 1.0) for _ in range(2**agents)]
             total = math.fsum(drawn_)
-            assert joint(agents, [p / total for p in drawn_]).identified() is holds
+            assert joint(agents, [p / total for p in drawn_]).satisfies_condition_b() is holds
 
 
 def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
@@ -206,8 +206,8 @@ def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
     table = tables.solve(setting, beliefs, 4)
     assert tables.fault(setting, beliefs, 4, table) is None
     for eps in (0.05, 0.3):
-        tried = setting.at(eps)
-        by_name = profiles(tried, beliefs, 4).balanced(*tables.limits(tried, 4))[0]
+        tried = setting.with_fairness(eps)
+        by_name = profiles(tried, beliefs, 4).solve_balanced_taxes(*tables.limits(tried, 4))[0]
         left = tables.room(tried, beliefs, 4, tables.solve(tried, beliefs, 4))
         assert left == pytest.approx(by_name, abs=1e-6)
     higher = [0.5 * t + 0.01 for t in table]

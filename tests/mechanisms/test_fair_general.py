@@ -28,7 +28,7 @@ def configure(**keys):
 @pytest.mark.parametrize(("valuation", "cost"), [("grid", 0.3), ("linear", 0.0), ("corn", 0.0)])
 def test_equal_agents_get_the_outcome_of_fair(valuation, cost, eps):
     keys = {"valuation": valuation, "eps": eps, "cost": cost, "capacity": None if cost else 1.0}
-    table = configure(types={i: [1.5, 2.0] for i in "abc"}, **keys)._tabulate("abc")
+    table = configure(types={i: [1.5, 2.0] for i in "abc"}, **keys)._tabulate_shares_and_taxes("abc")
     expected = dominant({**keys, "types": [1.5, 2.0], "minimum": 0.0, "taxes": "highest"}, (1, 2))
     assert table.shares[:2, 0, 1, 1] == pytest.approx(expected.shares, abs=1e-9)
     assert table.taxes[:2, 0, 1, 1] == pytest.approx(expected.taxes, abs=1e-9)
@@ -59,7 +59,7 @@ def test_truth_is_optimal_under_correlated_personal_beliefs(unit):
     types = {"a": [3 * unit, unit, 2 * unit], "b": [unit, 4 * unit]}
     own = configure(types=types, cost=0.2, eps=0.01 / unit**2, incentives="bayesian")
     own.belief = lambda agent, profile: profile["a"] + profile["b"] * (1 + (agent == "a"))
-    table = own._tabulate("ab")
+    table = own._tabulate_shares_and_taxes("ab")
     assert abs(table.taxes.sum(axis=0)).max() <= 1e-12 * unit**2
     payoffs = np.zeros((3, 3))
     for (true, a), said, (k, b) in itertools.product(enumerate(types["a"]), range(3), enumerate(types["b"])):
@@ -122,12 +122,12 @@ def test_bayesian_misreports_lose_in_expectation():
 def test_valuations_may_have_an_infinite_slope(value, slope, keys, shares):
     own = configure(types={"a": [2.0], "b": [3.0]}, **keys)
     own.value, own.slope = lambda x, theta: theta * value(x), lambda x, theta: theta * slope(x)
-    assert own._tabulate("ab").shares.ravel() == pytest.approx(shares, rel=1e-12, abs=0)
+    assert own._tabulate_shares_and_taxes("ab").shares.ravel() == pytest.approx(shares, rel=1e-12, abs=0)
 
 
 @pytest.mark.parametrize("supply", [{"capacity": 1e12}, {"cost": 1e-13}])
 def test_a_practically_unlimited_supply_saturates_all_agents(supply):
-    table = configure(types={"a": [2.0], "b": [3.0]}, **supply)._tabulate("ab")
+    table = configure(types={"a": [2.0], "b": [3.0]}, **supply)._tabulate_shares_and_taxes("ab")
     assert table.shares.ravel() == pytest.approx([4, 6], rel=1e-10)
 
 

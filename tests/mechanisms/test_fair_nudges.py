@@ -27,10 +27,10 @@ CORN = SharingProblem("corn", (1.0, 2.0))
 
 @pytest.mark.parametrize(("eps", "published"), [(0.0, "0.100"), (0.1, "0.058")])
 def test_the_bound_is_the_published_one(eps, published):
-    found = bound(CORN.at(eps), EVEN, 2)
+    found = bound(CORN.with_fairness(eps), EVEN, 2)
     assert f"{found:.3f}" == published
-    assert only_truth(CORN.at(eps), EVEN, 2, 0.99 * found)
-    assert not only_truth(CORN.at(eps), EVEN, 2, 1.01 * found)
+    assert only_truth(CORN.with_fairness(eps), EVEN, 2, 0.99 * found)
+    assert not only_truth(CORN.with_fairness(eps), EVEN, 2, 1.01 * found)
 
 
 def test_capacity_held_back_changes_what_taxes_have_to_be():

@@ -136,14 +136,14 @@ def test_storms_change_nothing(topology):
     names = [n for n in plugins.names() if "types" in plugins.family(n).environments]
     for number, name in itertools.product(range(3), names):
         instance = instances.instance(topology, name, number)
-        assert instance.reference().broken == []
+        assert instance.reference_run().broken == []
         net = Network(
             instance.parts,
             instance.protocol,
             seed=number,
             fate=lambda rng, src, dst, topic, now: () if rng.random() < 0.2 else (rng.uniform(0.0, 0.05),),
         )
-        assert {i: replace(r) for i, r in net.run().items()} == instance.reference().results
+        assert {i: replace(r) for i, r in net.run().items()} == instance.reference_run().results
 
 
 def test_those_that_are_left_share_anew(tmp_path):

@@ -101,7 +101,7 @@ def test_what_truth_gains_is_what_the_planner_loses_by_a_lie(setting, agents, da
     assert min(down, up) >= -1e-9 * max(1.0, max(setting.types) ** 2)
     (ll, lh), (hl, hh) = choice(setting, agents, others).worth
     squares = setting.eps * (hh**2 + ll**2 - hl**2 - lh**2)
-    assert choice(setting, agents, others).room == pytest.approx(down + up + squares, abs=1e-8)
+    assert choice(setting, agents, others).surcharge_range_width == pytest.approx(down + up + squares, abs=1e-8)
 
 
 @LAWS
@@ -111,7 +111,7 @@ def test_no_report_pays_better_than_the_truth(setting, agents, strict):
         return
     for others in range(agents):
         found = choice(setting, agents, others)
-        taxes = found.taxes(strict=strict)
+        taxes = found.highest_truthful_taxes(strict=strict)
         for true, lie in ((LOW, HIGH), (HIGH, LOW)):
             honest = found.worth[true][true] - taxes[true]
             assert honest >= found.worth[lie][true] - taxes[lie] - 1e-9
@@ -123,14 +123,14 @@ def test_the_most_fairness_is_the_closed_form_of_linear_valuations():
     for agents, low, high in itertools.product((2, 7, 50), (0.3, 0.75), (1.0, 4.0)):
         found = largest_eps(SharingProblem("linear", (low, high)), agents)
         assert found == pytest.approx(agents / (2 * (low + high)), rel=1e-7)
-    assert witness(LINEAR.at(14.28), 50) is None
-    assert witness(LINEAR.at(14.29), 50) is not None
+    assert witness(LINEAR.with_fairness(14.28), 50) is None
+    assert witness(LINEAR.with_fairness(14.29), 50) is not None
 
 
 def test_with_a_minimum_there_is_no_end_to_fairness():
     assert largest_eps(GRID, 100) is None
-    assert allocate(GRID.at(0.1999), (90, 10)) == (0.1, 0.1)
-    assert allocate(GRID.at(0.1998), (90, 10))[HIGH] > 0.1
+    assert allocate(GRID.with_fairness(0.1999), (90, 10)) == (0.1, 0.1)
+    assert allocate(GRID.with_fairness(0.1998), (90, 10))[HIGH] > 0.1
 
 
 def worth_of(setting, counts):
@@ -148,7 +148,7 @@ def test_shares_of_the_grid_are_the_printed_ones():
     corrected = [100 * gini(values, corrected=True) for values in (shares, worth)]
     assert [f"{x:.2f}" for x in corrected] == ["52.66", "73.57"]
     for eps, expected in ((0.0, "0.7284"), (0.025, "0.5463"), (0.2, "0.1506")):
-        assert f"{gini(worth_of(GRID.at(eps), (90, 10))):.4f}" == expected
+        assert f"{gini(worth_of(GRID.with_fairness(eps), (90, 10))):.4f}" == expected
 
 
 PRINTED = {
@@ -164,7 +164,7 @@ PRINTED = {
 @pytest.mark.parametrize("eps", PRINTED)
 def test_gini_indices_of_linear_valuations_are_the_printed_ones(eps):
     for high, expected in zip((9, 24, 39), PRINTED[eps], strict=True):
-        index = gini(worth_of(LINEAR.at(float(eps)), (50 - high, high)))
+        index = gini(worth_of(LINEAR.with_fairness(float(eps)), (50 - high, high)))
         assert f"{index:.{len(expected) - 1}f}"[1:] == expected
 
 
@@ -175,8 +175,8 @@ def test_corn_is_truthful_and_fairer_over_its_whole_range():
         (20, 0.04875, (".90", ".8035", ".6653", ".4915")),
     ):
         for eps, expected in zip((0.0, 0.1, 0.25, 0.5), indices, strict=True):
-            setting = corn.at(eps)
-            rooms = [choice(setting, agents, k).room for k in range(agents)]
+            setting = corn.with_fairness(eps)
+            rooms = [choice(setting, agents, k).surcharge_range_width for k in range(agents)]
             assert min(rooms) == pytest.approx(least, abs=1e-9)
             index = gini(worth_of(setting, (agents - 2, 2)))
             assert f"{index:.{len(expected) - 1}f}"[1:] == expected

@@ -81,7 +81,7 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
 
 
 def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkeypatch):
-    step = Curvature.next
+    step = Curvature.next_price
 
     def oscillate(self, price, paid, wanted):
         if not self._momentum:
@@ -89,7 +89,7 @@ def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkey
         self.memory = (0.0, self.memory[1] + 1.0)
         return 2.0 + float(np.sin(self.memory[1] * self._supply))
 
-    monkeypatch.setattr(Curvature, "next", oscillate)
+    monkeypatch.setattr(Curvature, "next_price", oscillate)
     ended, _ = play(scenario(tmp_path, "private", response="momentum"))
     assert {(r.satisfied, r.stalled) for r in ended.results.values()} == {
         (False, "values oscillate without converging")

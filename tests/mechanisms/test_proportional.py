@@ -105,7 +105,7 @@ def _players(consumers, suppliers, power):
         f"s{k}": {"role": "supplier", "cost": {"form": "power", "factor": a, "exponent": e}}
         for k, (a, e) in enumerate(suppliers)
     }
-    return Players.of(Game({"power": power}, own, None))
+    return Players.from_game(Game({"power": power}, own, None))
 
 
 @settings(max_examples=200)

@@ -131,7 +131,7 @@ def test_cycling_bids_stall(tmp_path, more):
 
 
 def test_stuck_edge_prices_stall(tmp_path, monkeypatch):
-    monkeypatch.setattr(IncrementalPricing, "hear", lambda self, excess: None)
+    monkeypatch.setattr(IncrementalPricing, "update_price", lambda self, excess: None)
     trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], NETWORK)
     assert_all_stalled(tmp_path / "r")
 
@@ -146,7 +146,7 @@ def test_the_round_limit_of_a_network_is_reported(tmp_path, monkeypatch):
 def test_the_search_stalls_if_no_price_clears(excess):
     search = PriceSearch(1e-40, 1e-7, 1e-15, 1e-9)
     for _ in range(101):
-        search.hear(excess)
+        search.update_price(excess)
     assert "no price clears" in search.stalled
     assert search.price > 0.0
 

@@ -104,9 +104,9 @@ def test_flows_are_as_large_as_they_can_be_and_answers_the_best(capacities, othe
     graph = nx.DiGraph()
     for e, (a, b) in ARCS.items():
         graph.add_edge(a, b, capacity=amounts[e])
-    assert sender.flow(amounts) == pytest.approx(nx.maximum_flow_value(graph, "a", "d"), abs=1e-12)
+    assert sender.max_flow(amounts) == pytest.approx(nx.maximum_flow_value(graph, "a", "d"), abs=1e-12)
     rest = dict(zip(ARCS, others, strict=True))
-    best = sender.best(rest)
+    best = sender.best_bids(rest)
     honest = sender.payoff(best, rest)
     for e in ARCS:  # perturb each bid, so that the test does not rely on the best-response formula
         for factor in (0.0, 0.5, 0.9, 1.1, 2.0):

@@ -36,7 +36,7 @@ CONTRACT = {"rho": 0.0, "response": "price", "stopping": {"tolerance": 1e-6}}
     ],
 )
 def test_a_link_takes_bids_within_budget_and_supply(bid, good):
-    assert LinkMarket(CONTRACT, 2.0).accepts(bid) == good
+    assert LinkMarket(CONTRACT, 2.0).is_valid_bid(bid) == good
 
 
 @pytest.mark.parametrize(
@@ -63,9 +63,9 @@ def test_numbers_without_sense_end_nothing(response):
     link = LinkMarket({**CONTRACT, "rho": -10.0, "response": response}, 2.0)
     for _ in range(5):
         bids = {"a1": (1e-300, 1e13, 1e-6, 1e-14), "a2": (None, 1e-13, 1.0, 0.0)}
-        assert all(link.accepts(bid) for bid in bids.values())
-        link.hear(bids)
-        assert all(isinstance(number, bool) or 0.0 <= number < 1e308 for number in link.grant)
+        assert all(link.is_valid_bid(bid) for bid in bids.values())
+        link.process_bids(bids)
+        assert all(isinstance(number, bool) or 0.0 <= number < 1e308 for number in link.price_reply)
 
 
 def faults(*events):

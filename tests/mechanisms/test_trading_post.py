@@ -195,7 +195,7 @@ def test_the_value_of_the_dual_program_never_rises_with_curvature(tmp_path):
             ]
             for j in links
         }
-        prices = {j: rule.next(prices[j], 0.0, wanted[j]) for j, rule in rules.items() if wanted[j]}
+        prices = {j: rule.next_price(prices[j], 0.0, wanted[j]) for j, rule in rules.items() if wanted[j]}
 
 
 @pytest.mark.parametrize("name", ["slack3", "wide3", "private"])

@@ -45,7 +45,7 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
     result = vicinal.run(loaded, virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
     record = parquet.read(tmp_path / "run")
-    assert len(record) or loaded.family.silent(loaded.rules)
+    assert len(record) or loaded.family.may_skip_measurements(loaded.rules)
 
     # The problem's size (agents, edges and so on) is counted before the scenario is fully built. No early
     # count may exceed the final one. The message size and column count estimated from these counts must not

@@ -117,7 +117,7 @@ def test_on_a_directed_edge_contents_travel_one_way_and_pulses_the_other(virtual
 
 def test_nothing_is_said_before_every_neighbour_and_the_own_echo_were_heard():
     wire = Wire()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     wire.hello_from("a", "c")
     assert wire.agent.state == JOINING
     assert wire.said() == []
@@ -296,7 +296,7 @@ def test_a_neighbour_that_missed_the_goodbye_is_told_again():
 
 def test_the_second_process_of_an_agent_leaves_and_the_first_goes_on():
     wire = Wire()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     with pytest.raises(DuplicateAgent, match="agent b: another process already runs this agent in run test"):
         wire.agent.receive_status("b", wire.status("earlier"))
     first = Wire()
@@ -317,7 +317,7 @@ def test_an_agent_goes_on_above_a_life_that_somebody_has_forged():
     assert (wire.agent.state, wire.agent.round) == (PLAYING, 1)
     (hello,) = [status.read(payload) for topic, payload, _ in wire.out[before:] if topic.endswith("/status")]
     assert hello.incarnation == 10**18 + 1
-    _, kept = wire.agent.conversation.said_to("a")
+    _, kept = wire.agent.conversation.retransmission_for("a")
     assert [(word.incarnation, word.round) for word in map(codec.decode, kept)] == [
         (10**18 + 1, 0),
         (10**18 + 1, 1),
@@ -355,8 +355,8 @@ def test_an_agent_that_is_started_again_after_its_clock_was_set_back_is_heard(vi
     )
     switchboard = Dispatcher(part.run, [again])
     client.on_message = switchboard.deliver
-    client.subscribe(switchboard.topics())
-    net.call_later(0.01, again.hello)
+    client.subscribe(switchboard.subscribed_topics())
+    net.call_later(0.01, again.announce_ready)
     net.run_until(lambda: again.state in (LINGERING, GONE))
     assert again.incarnation == 10**18 + 1
 
@@ -368,8 +368,8 @@ def test_two_processes_of_one_agent_in_a_network_end_the_later_one_only(virtual_
     second = Agent(part, lambda part, resume: mix(part), client.publish, lambda: net.now, nonce="later")
     switchboard = Dispatcher(part.run, [second])
     client.on_message = switchboard.deliver
-    client.subscribe(switchboard.topics())
-    net.call_later(0.01, second.hello)
+    client.subscribe(switchboard.subscribed_topics())
+    net.call_later(0.01, second.announce_ready)
     with pytest.raises(DuplicateAgent):
         net.run()
     client.close()
@@ -380,7 +380,7 @@ def test_two_processes_of_one_agent_in_a_network_end_the_later_one_only(virtual_
 
 def test_a_neighbour_that_plays_by_other_rules_is_named():
     wire = Wire()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     with pytest.raises(ContractMismatch, match="agent b: neighbour a uses different rules"):
         wire.hello_from("a", digest="0" * 16)
 
@@ -435,15 +435,15 @@ def test_over_a_cut_link_nothing_comes_in_until_it_is_healed():
     wire = Wire()
     wire.start()
     switchboard = Dispatcher("test", [wire.agent])
-    topics_ = switchboard.topics()
+    topics_ = switchboard.subscribed_topics()
     word = codec.encode(codec.Prefix("test", "a", 0), 0, 0, "mix", np.zeros(2))
-    switchboard.cut({("b", "a")})
+    switchboard.set_blocked_links({("b", "a")})
     switchboard.deliver(topics.say("test", "a"), word)
     switchboard.deliver(topics.status("test", "a"), b"\xc1")
     wire.message("c", 0)
     assert (wire.said(), wire.agent.rejected) == ([0], {})
-    assert switchboard.topics() == topics_  # cutting a link does not change the subscriptions
-    switchboard.cut(())
+    assert switchboard.subscribed_topics() == topics_  # cutting a link does not change the subscriptions
+    switchboard.set_blocked_links(())
     switchboard.deliver(topics.say("test", "a"), word)
     assert wire.said() == [0, 1]
 
@@ -453,9 +453,9 @@ def test_over_a_cut_link_nothing_comes_in_until_it_is_healed():
 
 def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     earlier, wire = Wire(seal="one"), Wire(seal="two")
-    earlier.agent.hello()
+    earlier.agent.announce_ready()
     (_, own, _) = earlier.out[-1]
-    wire.agent.hello()
+    wire.agent.announce_ready()
     # The agent receives its own status message from the earlier launch. It must not conclude that a second
     # agent is using its id.
     wire.agent.receive_status("b", own)

@@ -110,11 +110,11 @@ def test_a_gap_is_asked_for_unless_it_closes_in_the_time_of_one_way():
     wire.message("a", 0)  # the message was late, not lost
     wire.message("c", 0)
     assert ticks(wire, 1.0, 0.01) == []
-    assert not wire.agent.eager
+    assert not wire.agent.needs_precise_timer
     wire.message("c", 2)
     at = wire.now
     assert ticks(wire, at + 0.6 * QUESTION) == pytest.approx([at + 0.5 * QUESTION], abs=0.002)
-    assert wire.agent.eager
+    assert wire.agent.needs_precise_timer
     assert ("c", [0, 1], True) in wire.copies()
 
 
@@ -126,8 +126,8 @@ def test_evidence_of_a_loss_makes_eager_and_what_is_said_again_is_said_several_t
         wire.again("a", 0)
     else:
         wire.message("a", 0)
-        wire.agent.reconnected()
-    assert wire.agent.eager
+        wire.agent.handle_reconnection()
+    assert wire.agent.needs_precise_timer
     assert len(ticks(wire, 4 * QUESTION)) >= 2
     assert wire.copies()[:AT_ONCE] == [("c", [0], True)] * AT_ONCE
 
@@ -135,7 +135,7 @@ def test_evidence_of_a_loss_makes_eager_and_what_is_said_again_is_said_several_t
 def test_eager_questions_keep_to_the_time_of_answers_be_it_long_or_short():
     wire = Wire(make=lambda part: mix(part, rounds=200))
     wire.start()
-    wire.agent.reconnected()
+    wire.agent.handle_reconnection()
     for there_and_back, pause in ((0.3, 0.3), (0.002, EAGER)):
         for _ in range(60):  # a's original messages are lost, but its retransmissions arrive
             k = wire.agent.round

@@ -75,7 +75,7 @@ class Wire:
         self.agent.receive_status(name, payload)
 
     def start(self):
-        self.agent.hello()
+        self.agent.announce_ready()
         self.status(self.agent.id, nonce="mine")
 
     def message(self, src, round_, body="x", incarnation=0, since=0, epoch=0, kind="listen"):

@@ -48,7 +48,7 @@ def test_a_status_of_an_epoch_far_ahead_is_counted_and_leaves_no_trace(state, fa
     say(wire, "a", state, incarnation=5, epoch=far)
     assert wire.agent.rejected == {"far-epoch": 1}
     known = wire.agent.neighbours
-    assert (known.lives["a"], known.epochs["a"], known.absent, known.suspects()) == (0, 0, {}, {})
+    assert (known.lives["a"], known.epochs["a"], known.absent, known.suspected_neighbours()) == (0, 0, {}, {})
     assert (wire.agent.epoch, wire.agent.state) == (0, PLAYING)
     wire.agent.open_epoch()
     assert wire.agent.epoch == 1
@@ -67,7 +67,7 @@ def test_a_message_of_an_epoch_far_ahead_is_counted_and_leaves_no_trace(far):
 
 def test_an_agent_that_begins_at_epoch_0_catches_up_with_a_network_that_is_further():
     wire = Wire()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     wire.agent.receive_status("b", wire.status("mine"))
     say(wire, "a", epoch=FAR)
     say(wire, "c", epoch=FAR)
@@ -171,7 +171,7 @@ def test_whoever_was_started_again_is_not_made_to_forget_for_ever():
         incarnation=1,
     )
     wire.digest = parts_of([("a", "b"), ("b", "c")])["b"].digest()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     wire.agent.receive_status("b", wire.status("mine", incarnation=1))
     wire.hello_from("a", "c")
     assert wire.agent.epoch == 1
@@ -197,9 +197,9 @@ def test_in_free_mode_a_neighbour_that_forgets_in_each_life_is_bounded_too():
 def test_a_crowded_process_lets_itself_be_restarted_less_often():
     alone, crowded = Restarts(0.0), Restarts(0.0, pace=4.0)
     for restarts in (alone, crowded):
-        assert [restarts.allows("a", 0.0) for _ in range(BURST + 1)] == [True] * BURST + [False]
-        assert restarts.allows("a", 1.01 * EVERY) is (restarts is alone)
-    assert crowded.allows("a", 4.01 * EVERY)
+        assert [restarts.admit_restart("a", 0.0) for _ in range(BURST + 1)] == [True] * BURST + [False]
+        assert restarts.admit_restart("a", 1.01 * EVERY) is (restarts is alone)
+    assert crowded.admit_restart("a", 4.01 * EVERY)
 
 
 @pytest.mark.parametrize("storm", ["newer epochs", "leaving and coming back"])
@@ -268,7 +268,7 @@ def test_goodbyes_said_early_end_nothing(state):
 @pytest.mark.parametrize("state", ["done", "gone", "up"])
 def test_a_goodbye_instead_of_a_hello_lets_nobody_begin_without_the_others(state):
     wire = Wire()
-    wire.agent.hello()
+    wire.agent.announce_ready()
     wire.agent.receive_status("b", wire.status("mine"))
     say(wire, "a", state)
     assert wire.agent.state is JOINING
@@ -282,7 +282,7 @@ def test_long_statuses_are_read_and_not_kept():
     before = status._known.cache_info().currsize
     for k in range(3):
         say(wire, "a", without=tuple(f"n{k}-{i}" for i in range(20_000)))
-    assert wire.agent.neighbours.liveness.heard_at("a") == wire.now
+    assert wire.agent.neighbours.liveness.last_message_time("a") == wire.now
     assert not wire.agent.rejected
     assert status._known.cache_info().currsize == before
 

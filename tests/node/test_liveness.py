@@ -17,27 +17,27 @@ PATH = [("a", "b"), ("b", "c"), ("c", "d")]
 def heard(names, now=0.0):
     liveness = Liveness(names, now)
     for name in names:
-        liveness.heard(name, now)
+        liveness.record_message(name, now)
     return liveness
 
 
 def look_until(liveness, start, end, connected=True):
     for now in np.arange(start, end, HEARTBEAT / 2):
         if connected:
-            liveness.myself(float(now))  # the broker echoes the agent's own status
+            liveness.record_own_echo(float(now))  # the broker echoes the agent's own status
         liveness.look(float(now))
 
 
 def test_silence_makes_a_suspect_and_a_long_one_is_down():
     liveness = heard("ab")
     look_until(liveness, 0.0, SILENCE)
-    assert liveness.suspects() == {}
+    assert liveness.suspected_neighbours() == {}
     for now in np.arange(SILENCE, SILENCE + 2.0, 0.1):
         liveness.heard("a", float(now))
         liveness.look(float(now))
-    assert liveness.suspects() == {"b": "suspect"}
+    assert liveness.suspected_neighbours() == {"b": "suspect"}
     look_until(liveness, SILENCE + 2.0, SILENCE + 2.0 + GRACE + 1.0)
-    assert liveness.suspects()["b"] == "down"
+    assert liveness.suspected_neighbours()["b"] == "down"
 
 
 def test_where_all_are_silent_for_longer_nobody_is_suspected_and_soon_after_silence_is_silence_again():
@@ -45,7 +45,7 @@ def test_where_all_are_silent_for_longer_nobody_is_suspected_and_soon_after_sile
     # Both neighbours are silent for long periods, while this agent keeps running normally.
     for silence in [1.5, 2.5, 3.0, 4.0, 4.0, 4.0] * 2:
         look_until(liveness, now, now + silence)
-        assert liveness.suspects() == {}
+        assert liveness.suspected_neighbours() == {}
         now += silence
         liveness.heard("a", now)
         liveness.heard("b", now)
@@ -53,31 +53,31 @@ def test_where_all_are_silent_for_longer_nobody_is_suspected_and_soon_after_sile
         now += HEARTBEAT
         liveness.heard("a", now)
         liveness.look(now)
-    assert liveness.suspects() == {"b": "suspect"}
+    assert liveness.suspected_neighbours() == {"b": "suspect"}
 
 
 def test_who_was_never_heard_may_be_starting_for_a_minute():
     liveness = Liveness("ab", 0.0)
     look_until(liveness, 0.0, STARTS)
-    assert liveness.suspects() == {}
+    assert liveness.suspected_neighbours() == {}
     look_until(liveness, STARTS, STARTS + 1.0)
-    assert liveness.suspects() == {"a": "suspect", "b": "suspect"}
+    assert liveness.suspected_neighbours() == {"a": "suspect", "b": "suspect"}
 
 
 def test_a_will_makes_a_suspect_at_once_and_any_message_refutes_it():
     liveness = heard("ab")
     liveness.will("a", 0.1)
-    assert liveness.suspects() == {"a": "suspect"}
+    assert liveness.suspected_neighbours() == {"a": "suspect"}
     liveness.heard("a", 0.2)
-    assert liveness.suspects() == {}
+    assert liveness.suspected_neighbours() == {}
 
 
 def test_an_agent_that_is_cut_off_itself_takes_nobody_for_down():
     liveness = heard("ab")
     look_until(liveness, 0.0, 10 * GRACE, connected=False)
-    assert liveness.suspects() == {"a": "suspect", "b": "suspect"}
+    assert liveness.suspected_neighbours() == {"a": "suspect", "b": "suspect"}
     look_until(liveness, 10 * GRACE, 11 * GRACE + 1.0)
-    assert liveness.suspects() == {"a": "down", "b": "down"}
+    assert liveness.suspected_neighbours() == {"a": "down", "b": "down"}
 
 
 def test_an_agent_that_stood_still_itself_suspects_nobody():
@@ -85,19 +85,19 @@ def test_an_agent_that_stood_still_itself_suspects_nobody():
     look_until(liveness, 0.0, 1.0)
     # The clock jumps, as if this agent had been paused with SIGSTOP and resumed with SIGCONT.
     liveness.look(1.0 + 1.5 * SILENCE)
-    assert liveness.suspects() == {}
+    assert liveness.suspected_neighbours() == {}
 
 
 def test_silence_of_an_agent_in_the_same_process_makes_no_suspect_until_their_link_is_cut():
     liveness = heard("ab")
-    liveness.live_with(frozenset("a"), 0.0)
+    liveness.trust_local_agents(frozenset("a"), 0.0)
     look_until(liveness, 0.0, 2 * SILENCE)
-    assert liveness.suspects() == {"b": "suspect"}
-    liveness.live_with(frozenset(), 2 * SILENCE)
+    assert liveness.suspected_neighbours() == {"b": "suspect"}
+    liveness.trust_local_agents(frozenset(), 2 * SILENCE)
     look_until(liveness, 2 * SILENCE, 3 * SILENCE)
-    assert "a" not in liveness.suspects()
+    assert "a" not in liveness.suspected_neighbours()
     look_until(liveness, 3 * SILENCE, 4 * SILENCE)
-    assert liveness.suspects().keys() == {"a", "b"}
+    assert liveness.suspected_neighbours().keys() == {"a", "b"}
 
 
 def slow(part, resume=None):
@@ -111,12 +111,12 @@ def test_neighbours_name_a_killed_agent_at_once_and_a_frozen_one_within_three_se
     net = virtual_network(PATH, slow)
     net.run_until(lambda: net.agents["b"].round > 10)
     net.kill("a", math.inf)
-    net.run_until(lambda: "a" in net.agents["b"].suspects(), 0.1)
+    net.run_until(lambda: "a" in net.agents["b"].suspected_neighbours(), 0.1)
     net.pause("d", math.inf)  # a paused agent sends no messages and triggers no MQTT last will
-    net.run_until(lambda: "d" in net.agents["c"].suspects(), 3.0)
+    net.run_until(lambda: "d" in net.agents["c"].suspected_neighbours(), 3.0)
     # Agent c is blocked waiting for d, but it still sends heartbeats, so b does not suspect it.
-    assert set(net.agents["b"].suspects()) == {"a"}
-    assert set(net.agents["c"].suspects()) == {"d"}
+    assert set(net.agents["b"].suspected_neighbours()) == {"a"}
+    assert set(net.agents["c"].suspected_neighbours()) == {"d"}
 
 
 def test_nobody_is_suspected_while_all_are_waiting(virtual_network):
@@ -124,7 +124,7 @@ def test_nobody_is_suspected_while_all_are_waiting(virtual_network):
     net.run_until(lambda: net.agents["b"].round > 10)
     net.kill("a", math.inf)
     net.advance(30.0)
-    assert {name: agent.suspects() for name, agent in net.agents.items()} == {
+    assert {name: agent.suspected_neighbours() for name, agent in net.agents.items()} == {
         "b": {"a": "down"},
         "c": {},
         "d": {},
@@ -136,7 +136,7 @@ def test_a_healed_partition_is_over_within_two_heartbeats_however_long_it_lasted
     net = virtual_network(PATH, slow, faults={"event": [halves]})
     net.advance(60.9)
     before = {name: agent.round for name, agent in net.agents.items()}
-    assert net.agents["b"].suspects() == {"c": "down"}
+    assert net.agents["b"].suspected_neighbours() == {"c": "down"}
     net.advance(0.1 + 2 * HEARTBEAT)
     assert all(agent.round > before[name] for name, agent in net.agents.items())
 
@@ -145,12 +145,12 @@ def test_agents_that_wait_for_one_another_in_one_process_say_next_to_no_heartbea
     virtual_network, monkeypatch
 ):
     said: Counter[str] = Counter()
-    beat = Presence.beat
-    monkeypatch.setattr(Presence, "beat", lambda self, now: (said.update([self._agent.id]), beat(self, now)))
+    beat = Presence.publish_heartbeat
+    monkeypatch.setattr(Presence, "publish_heartbeat", lambda self, now: (said.update([self._agent.id]), beat(self, now)))
     net = virtual_network(PATH, slow)
     net.run_until(lambda: net.agents["b"].round > 10)
     for agent in net.agents.values():
-        agent.live_with(frozenset("abc"))
+        agent.trust_local_agents(frozenset("abc"))
     said.clear()
     net.pause("d", math.inf)
     net.advance(QUIET * HEARTBEAT)

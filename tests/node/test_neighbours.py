@@ -287,7 +287,7 @@ class Wire:
         self.now, self.out = 0.0, []
         self.part = AgentConfig("b", "test", ("a", "c"), ("a", "c"), {}, {}, on_down=on_down, grace=GRACE)
         self.agent = Agent(self.part, make or self.talk, self.publish, lambda: self.now, nonce="mine")
-        self.agent.hello()
+        self.agent.announce_ready()
         self.status("b", nonce="mine")
 
     @staticmethod
@@ -402,7 +402,7 @@ def test_an_agent_that_has_left_hears_and_says_nothing_more():
     wire = Wire()
     wire.status("a")
     wire.status("c")
-    wire.agent.quit()
+    wire.agent.leave_permanently()
     assert wire.last("status")["state"] == "quit"
     del wire.out[:]
     wire.status("a", epoch=9)
@@ -434,12 +434,12 @@ def test_too_few_agents_are_no_end_but_a_wait_for_others():
 def test_what_is_known_of_neighbours_is_ordered_and_costs_little():
     part = AgentConfig("b", "test", ("c", "a"), ("c", "a"), {}, {}, on_down="continue")
     known = Neighbours(part, 0.0)
-    assert known.part is part
+    assert known.current_config is part
     assert (known.everybody, known.peers, known.hears) == (("a", "c"),) * 3
-    known.drop({"c": "why"}, 0.0)
-    assert (known.part.hears, known.part.heard_by) == (("a",), ("a",))
-    known.admit("c")
-    assert known.part is part
+    known.exclude({"c": "why"}, 0.0)
+    assert (known.current_config.hears, known.current_config.heard_by) == (("a",), ("a",))
+    known.readmit("c")
+    assert known.current_config is part
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -37,8 +37,8 @@ def test_a_shape_takes_exact_types_within_both_ends_and_answers_for_anything(sha
 
 def batch():
     telemetry = Telemetry("run", "a", 0, 1)
-    telemetry.add(0, {"price": 1.0})
-    return telemetry.take(0.0)[0]
+    telemetry.add_round(0, {"price": 1.0})
+    return telemetry.take_due_payloads(0.0)[0]
 
 
 READERS = {

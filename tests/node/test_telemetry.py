@@ -23,9 +23,9 @@ def rows(batches):
 
 def test_rows_under_the_same_columns_share_a_batch_and_new_columns_open_another():
     telemetry = Telemetry("r", "a", 0, every=1)
-    telemetry.add(3, {"xi": 0.5})
-    telemetry.add(4, {"x": 1.0, "p": 2.0})
-    telemetry.add(5, {"x": 1.5, "p": 2.5})
+    telemetry.add_round(3, {"xi": 0.5})
+    telemetry.add_round(4, {"x": 1.0, "p": 2.0})
+    telemetry.add_round(5, {"x": 1.5, "p": 2.5})
     first, second = batches(telemetry)
     assert (first.columns, first.rounds.tolist(), first.values.tolist()) == (("xi",), [3], [[0.5]])
     assert (second.columns, second.rounds.tolist()) == (("x", "p"), [4, 5])
@@ -42,9 +42,9 @@ def test_the_last_batch_says_so_even_when_it_is_empty():
 
 def test_the_rhythm_thins_rows_but_keeps_facts_said_once():
     telemetry = Telemetry("r", "a", 0, every=10)
-    telemetry.add(7, {"N": 31.0})
+    telemetry.add_round(7, {"N": 31.0})
     for round_ in range(8, 31):
-        telemetry.add(round_, {"x": 1.0})
+        telemetry.add_round(round_, {"x": 1.0})
     facts, thinned = batches(telemetry)
     assert facts.rounds.tolist() == [7]
     assert thinned.rounds.tolist() == [8, 10, 20, 30]
@@ -52,15 +52,15 @@ def test_the_rhythm_thins_rows_but_keeps_facts_said_once():
 
 def test_nothing_is_recorded_with_a_rhythm_of_zero_but_the_latest_values_are_known():
     telemetry = Telemetry("r", "a", 0, every=0)
-    telemetry.add(1, {"x": 1.0})
+    telemetry.add_round(1, {"x": 1.0})
     assert batches(telemetry) == []
     assert telemetry.latest == {"x": 1.0}
 
 
 def test_a_row_that_is_not_finite_is_counted_and_left_out():
     telemetry = Telemetry("r", "a", 0, every=1)
-    telemetry.add(1, {"x": math.inf})
-    telemetry.add(2, {"x": math.nan})
+    telemetry.add_round(1, {"x": math.inf})
+    telemetry.add_round(2, {"x": math.nan})
     assert telemetry.skipped == 2
     assert batches(telemetry) == []
 
@@ -70,9 +70,9 @@ def test_a_row_that_is_not_finite_is_counted_and_left_out():
 
 def measured(count, epoch=0, life=0, every=1):
     telemetry = Telemetry("r", "a", life, every)
-    telemetry.begin(epoch)
+    telemetry.begin_stream(epoch)
     for round_ in range(count):
-        telemetry.add(round_, {"x": float(round_)})
+        telemetry.add_round(round_, {"x": float(round_)})
     return telemetry
 
 
@@ -82,7 +82,7 @@ def test_a_batch_is_published_again_after_a_loss_of_the_connection_until_there_i
     assert batches(telemetry, 1.0) == []
     telemetry.again()
     assert rows(batches(telemetry, 1.0)) == [0, 1, 2]
-    telemetry.recorded((0, 0), 3)
+    telemetry.drop_acknowledged((0, 0), 3)
     assert telemetry.settled
     telemetry.again()
     assert batches(telemetry, 1.0) == []
@@ -99,7 +99,7 @@ def test_a_receipt_for_some_rows_leaves_the_others():
     batches(telemetry)
     telemetry.add(3, {"x": 3.0})
     batches(telemetry)
-    telemetry.recorded((0, 0), 3)
+    telemetry.drop_acknowledged((0, 0), 3)
     telemetry.again()
     assert rows(batches(telemetry)) == [3]
 
@@ -108,7 +108,7 @@ def test_what_waits_is_bounded_and_what_is_dropped_is_counted_and_announced(monk
     monkeypatch.setattr(module, "LIMIT", 100_000)
     telemetry = Telemetry("r", "a", 0, every=1)
     for round_ in range(50_000):
-        telemetry.add(round_, {"x": 1.0})
+        telemetry.add_round(round_, {"x": 1.0})
     kept = batches(telemetry)
     assert sum(batch.values.nbytes for batch in kept) < 100_000
     assert telemetry.dropped == kept[0].first > 40_000
@@ -132,7 +132,7 @@ def test_a_later_life_goes_on_counting_where_the_snapshot_was_taken_and_brings_w
     after = Telemetry("r", "a", 1, every=2)
     after.restore(state)
     for round_ in (5, 6, 7, 8):
-        after.add(round_, {"x": float(round_)})
+        after.add_round(round_, {"x": float(round_)})
     kept, new = batches(after)
     assert (kept.stream, rows([kept]), new.stream, rows([new])) == ((0, 0), [0, 1, 2], (0, 0), [3, 4])
     assert new.rounds.tolist() == [6, 8]
@@ -141,9 +141,9 @@ def test_a_later_life_goes_on_counting_where_the_snapshot_was_taken_and_brings_w
 def test_what_a_later_life_makes_again_is_not_kept_if_it_is_known_to_be_on_file():
     telemetry = Telemetry("r", "a", 1, every=1)
     telemetry.restore(None)
-    telemetry.recorded((0, 0), 4)
+    telemetry.drop_acknowledged((0, 0), 4)
     for round_ in range(6):
-        telemetry.add(round_, {"x": 1.0})
+        telemetry.add_round(round_, {"x": 1.0})
     assert rows(batches(telemetry)) == [4, 5]
 
 
@@ -154,7 +154,7 @@ def test_a_new_epoch_is_a_new_count_and_what_was_measured_before_it_is_still_pub
     old, new = batches(telemetry)
     assert (old.stream, rows([old])) == ((0, 7), [0, 1])
     assert (new.stream, rows([new])) == ((1, 7), [0])
-    telemetry.recorded((0, 7), 2)
+    telemetry.drop_acknowledged((0, 7), 2)
     assert not telemetry.settled
 
 
@@ -167,8 +167,8 @@ def test_a_state_that_is_none_is_refused(state):
 def test_a_protocol_that_measures_in_odd_rounds_is_recorded_in_an_even_rhythm():
     telemetry = Telemetry("run", "a", 0, 10)
     for round_ in range(3, 40, 2):
-        telemetry.add(round_, {"x": 1.0})
-    (payload,) = telemetry.take(0.0)
+        telemetry.add_round(round_, {"x": 1.0})
+    (payload,) = telemetry.take_due_payloads(0.0)
     assert decode_batch(payload, "a").rounds.tolist() == [3, 11, 21, 31]
 
 
@@ -177,8 +177,8 @@ def test_wide_rows_fit_messages_and_survive_a_restart(columns):
     before, after = Telemetry("r", "a", 0, every=1), Telemetry("r", "a", 1, every=1)
     record = {f"c{k:063}": float(k) for k in range(columns)}
     for round_ in range(260):  # more rounds than a lockstep run buffers between two writes
-        before.add(round_, record)
-    after.restore(before.state())
+        before.add_round(round_, record)
+    after.restore(before.serialise())
     received = batches(after)
     assert rows(received) == list(range(260))
     assert received[-1].values[-1].tolist() == list(record.values())

@@ -55,7 +55,7 @@ class Wire:
             self.agent.receive_status(name, payload)
 
     def start(self):
-        self.agent.hello()
+        self.agent.announce_ready()
         self.agent.receive_status(self.agent.id, self.status("mine"))
         self.hello_from("a", "c")
 

@@ -56,13 +56,13 @@ async def test_a_flood_of_inputs_is_thinned_out_and_the_newest_applies():
             owner.deliver(TOPICS.set_input, b'{"sigma": %d}' % sigma)
         await applied.until("9999")
         task.cancel()
-    owner.prepare_answer()(accepted=True)
+    owner.make_input_replier()(accepted=True)
     assert (len(applied.items), json.loads(sent[-1][1])["skipped"]) == (4, 9996)
 
 
 async def test_a_slow_answer_does_not_replace_the_answer_to_a_later_input():
     owner, sent = connect()
-    first, second = owner.prepare_answer(), owner.prepare_answer()
+    first, second = owner.make_input_replier(), owner.make_input_replier()
     second(accepted=False)
     first(accepted=True)
     assert [json.loads(payload)["accepted"] for _, payload in sent] == [False]
@@ -91,19 +91,19 @@ async def test_a_schedule_counts_only_once_both_kinds_of_device_have_it():
     results = iter([asyncio.Future(), None])  # the first call hangs
     devices = Devices(lambda _: next(results), True, 0.01, acknowledged.add, lambda *each: problems.add(each))
     async with asyncio.TaskGroup() as group:
-        task = group.create_task(devices.call_back())
-        devices.offer(Schedule("1-x", 1, ()))
-        devices.receive(b"1-x")
+        task = group.create_task(devices.deliver_schedules())
+        devices.queue_schedule(Schedule("1-x", 1, ()))
+        devices.receive_acknowledgement(b"1-x")
         await problems.until("did not return")
-        devices.offer(Schedule("2-x", 2, ()))
+        devices.queue_schedule(Schedule("2-x", 2, ()))
         await problems.until(lambda problem: problem == ("on_schedule", None))
         task.cancel()
     assert acknowledged.items == []
-    devices.receive(b"2-x")
+    devices.receive_acknowledgement(b"2-x")
     assert acknowledged.items == ["2-x"]
 
 
 async def test_an_acknowledgement_from_an_undeclared_device_is_reported():
     problems = {}
-    Devices(None, False, 1, None, problems.__setitem__).receive(b"1-x")
+    Devices(None, False, 1, None, problems.__setitem__).receive_acknowledgement(b"1-x")
     assert "--device" in problems["schedule/ack"]

@@ -87,12 +87,12 @@ def test_of_a_folder_of_runs_the_newest_is_shown(recorded: Path, tmp_path: Path)
 def test_journal_keeps_what_happened_and_reads_what_is_whole(tmp_path: Path) -> None:
     journal = Journal(tmp_path, pytest.fail)
     assert read(tmp_path) == []
-    journal.fault(Crash(kind="crash", at=1.0, agents=("a", "b"), down=2.0))
-    journal.fault(Cut(kind="cut", at=1.0, links=(("a", "b"),), lasts=0.5))
-    journal.fault(Partition(kind="partition", at=1.0, groups=(("a",), ("b", "c")), lasts=3.0))
-    journal.fault(Crash(kind="crash", at=1.0, agents=("c",), down="forever"))
-    journal.fault(Leave(kind="leave", at=1.0, agents=("d",)))
-    journal.note("back", "a started again", ["a"])
+    journal.log_fault(Crash(kind="crash", at=1.0, agents=("a", "b"), down=2.0))
+    journal.log_fault(Cut(kind="cut", at=1.0, links=(("a", "b"),), lasts=0.5))
+    journal.log_fault(Partition(kind="partition", at=1.0, groups=(("a",), ("b", "c")), lasts=3.0))
+    journal.log_fault(Crash(kind="crash", at=1.0, agents=("c",), down="forever"))
+    journal.log_fault(Leave(kind="leave", at=1.0, agents=("d",)))
+    journal.log_event("back", "a started again", ["a"])
     with (tmp_path / "events.jsonl").open("a") as file:
         file.write('{"time": "late"}\n[]\n{"time": 1.0, "kind": "cra')
     assert [(event["kind"], event["text"], event["lasts"]) for event in read(tmp_path)] == [
@@ -120,7 +120,7 @@ def test_faults_of_virtual_time_stand_between_the_rounds_in_which_they_struck(tm
 def test_journal_that_cannot_be_written_warns_once(tmp_path: Path) -> None:
     warnings: list[str] = []
     journal = Journal(tmp_path / "gone", warnings.append)
-    journal.note("down", "x")
-    journal.note("down", "y")
+    journal.log_event("down", "x")
+    journal.log_event("down", "y")
     assert len(warnings) == 1
     assert "events.jsonl" in warnings[0]

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 
 def batch(run: str, agent: str, **values: float) -> bytes:
     telemetry = Telemetry(run, agent, 0, 1)
-    telemetry.add(3, values)
-    (payload,) = telemetry.take(0.0)
+    telemetry.add_round(3, values)
+    (payload,) = telemetry.take_due_payloads(0.0)
     return payload
 
 
@@ -98,7 +98,7 @@ async def test_follower_sees_a_run_begin_play_and_end_with_its_whole_record(tmp_
     assert not (out / "live.json").exists()
     assert not (out / "events.jsonl").exists(), "nothing has happened"
     result = json.loads((out / "result.json").read_text())
-    assert follower.sketch()["outcome"]["rounds"] == result["rounds"]
+    assert follower.status_to_json()["outcome"]["rounds"] == result["rounds"]
     again = Follower(scene.read(out))
     again.open()
     assert follower.frames.pack(0, follower.frames.used) == again.frames.pack(0, again.frames.used)
@@ -128,7 +128,7 @@ def test_run_that_ends_while_it_is_looked_at_is_not_taken_for_one_that_was_cut_o
     follower = Follower(scene.read(run_dir))
     follower.open()
     assert not follower.live
-    assert follower.sketch()["outcome"]["rounds"] > 30
+    assert follower.status_to_json()["outcome"]["rounds"] > 30
 
 
 @pytest.mark.processes

@@ -59,15 +59,15 @@ def test_batches_give_what_the_whole_gives_however_they_are_cut_and_repeated(
         if k in repeated:
             add(cut, "a", range(begin, end), allocation=values[begin:end], residual=residuals[begin:end])
     assert (cut.stride, cut.used) == (whole.stride, whole.used)
-    assert cut.pack(0, cut.used) == whole.pack(0, whole.used)
+    assert cut.encode_range(0, cut.used) == whole.encode_range(0, whole.used)
 
 
 def test_row_that_is_known_changes_nothing() -> None:
     frames = Frames(AGENTS)
     add(frames, "a", [5, 6], allocation=[1.0, 2.0])
-    assert frames.changes() == (5, 7)
+    assert frames.take_changed_range() == (5, 7)
     add(frames, "a", [5, 6], allocation=[8.0, 9.0])
-    assert frames.changes() is None
+    assert frames.take_changed_range() is None
     assert frames.values["allocation"][5:7, 0].tolist() == [1.0, 2.0]
 
 
@@ -117,7 +117,7 @@ def test_pack_has_times_first_then_series_by_frame_and_agent() -> None:
     frames = Frames(AGENTS, began=90.0)
     add(frames, "a", [0, 1], allocation=[1.0, 2.0], tax=[3.0, 4.0])
     add(frames, "b", [1], allocation=[5.0], tax=[6.0])
-    numbers = np.frombuffer(frames.pack(0, 2), "<f4").reshape(3, 2, 2)
+    numbers = np.frombuffer(frames.encode_range(0, 2), "<f4").reshape(3, 2, 2)
     np.testing.assert_array_equal(numbers[0], [[10.0, np.nan], [11.0, 11.0]])
     np.testing.assert_array_equal(numbers[1], [[1.0, np.nan], [2.0, 5.0]])
     np.testing.assert_array_equal(numbers[2], [[3.0, np.nan], [4.0, 6.0]])
@@ -138,7 +138,7 @@ def test_record_of_a_run_gives_the_same_as_its_series(recorded: Path) -> None:
     for part in (found.round <= middle, found.round > middle):
         columns = ("agent", "name", "epoch", "round", "time", "value")
         halves.load(replace(found, **{column: getattr(found, column)[part] for column in columns}))
-    assert halves.pack(0, halves.used) == frames.pack(0, frames.used)
+    assert halves.encode_range(0, halves.used) == frames.encode_range(0, frames.used)
 
 
 def test_a_long_vector_does_not_displace_other_series() -> None:

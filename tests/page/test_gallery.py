@@ -36,7 +36,7 @@ def folder(recorded: Path, tmp_path: Path) -> Path:
 
 
 def test_every_run_has_a_row_that_says_what_came_of_it(folder: Path) -> None:
-    rows = {row["name"]: row for row in Gallery(folder).rows()}
+    rows = {row["name"]: row for row in Gallery(folder).summary_rows()}
     assert {name: row["state"] for name, row in rows.items()} == {
         "kept": "kept",
         "broken": "broken",

@@ -59,7 +59,7 @@ def test_distance_of_every_round_is_that_from_the_optimum_of_the_result(recorded
     found = follower.frames.values["error"][errors.rounds].max(axis=1)
     assert len(found) > 30
     assert found == pytest.approx(errors.values, rel=1e-6, abs=1e-13)
-    assert follower.sketch()["outcome"]["rounds"] == result["rounds"]
+    assert follower.status_to_json()["outcome"]["rounds"] == result["rounds"]
     assert not follower.live
 
 
@@ -80,7 +80,7 @@ def test_network_run_is_shown_to_the_step_that_came_out(tmp_path: Path) -> None:
     frames = follower.frames
     last = float(np.nanmax(frames.values["error"][frames.used - 1]))
     assert last == pytest.approx(result.allocation_error, rel=1e-6)
-    assert follower.sketch()["outcome"]["used"] == result.used
+    assert follower.status_to_json()["outcome"]["used"] == result.used
 
 
 def _remove(name: str) -> Callable[[Path], None]:

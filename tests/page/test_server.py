@@ -142,7 +142,7 @@ async def test_news_go_to_all_who_look_and_hold_what_has_changed(recorded: Path)
     follower = Follower(scene.read(recorded))
     follower.open()
     pusher = Pusher(follower)
-    pushing = asyncio.create_task(pusher.push())
+    pushing = asyncio.create_task(pusher.push_periodically())
     streams = [pusher.events(), pusher.events()]
     try:
         for stream in streams:
@@ -181,9 +181,9 @@ async def test_browser_that_falls_behind_is_told_to_fetch_everything(recorded: P
     await anext(stream)
     for _ in range(BEHIND + 1):
         follower.version += 1
-        pusher.tell()
+        pusher.queue_changes()
     assert (await anext(stream)).startswith("event: again")
     follower.version += 1
-    pusher.tell()
+    pusher.queue_changes()
     assert (await anext(stream)).startswith("event: news")
     await stream.aclose()

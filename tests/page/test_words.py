@@ -31,7 +31,7 @@ def test_a_broken_promise_is_told_as_in_the_terminal(tmp_path: Path) -> None:
     limits = ["stopping.max_rounds=20"]
     result = run("star-9", lockstep=True, plot=False, out=tmp_path / "run", overrides=limits)
     assert not result.passed
-    said = opened(tmp_path / "run").sketch()["verdict"]
+    said = opened(tmp_path / "run").status_to_json()["verdict"]
     assert (said["kept"], said["text"]) == (False, result.verdict)
     broken = [row["name"] for group in said["groups"] for row in group["rows"] if row["holds"] is False]
     assert "stopped in round" in broken
@@ -60,7 +60,7 @@ def test_a_network_is_shown_with_its_links_their_loads_and_where_flows_go(tmp_pa
     follower = opened(tmp_path / "run")
     facts = told(follower)
     assert facts["labels"]["f01"] == "Seattle to NewYork"
-    headline = follower.sketch()["verdict"]["summary"]
+    headline = follower.status_to_json()["verdict"]["summary"]
     assert "(f09: Houston to NewYork)" in headline[0]
     assert "Seattle" in facts["network"]["names"]
     link = next(link for link in facts["network"]["links"] if link["name"] == "Denver--Seattle")
@@ -92,5 +92,5 @@ def test_places_are_read_from_links_that_are_called_after_them() -> None:
 
 def test_welfare_leads_the_summary_of_fair_sharing_and_is_in_the_list_of_runs(tmp_path: Path) -> None:
     run("fair-grid-100", lockstep=True, plot=False, out=tmp_path / "run")
-    assert "69.5 % of the optimum" in opened(tmp_path / "run").sketch()["verdict"]["summary"][0]
-    assert Gallery(tmp_path).rows()[0]["welfare"] == pytest.approx(63.467, abs=1e-3)
+    assert "69.5 % of the optimum" in opened(tmp_path / "run").status_to_json()["verdict"]["summary"][0]
+    assert Gallery(tmp_path).summary_rows()[0]["welfare"] == pytest.approx(63.467, abs=1e-3)

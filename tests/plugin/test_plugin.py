@@ -40,10 +40,10 @@ def test_time_can_be_travelled(virtual_network):
     net.run_until(lambda: net.agents["ann"].round >= 10)
     net.pause("bob", 30.0)
     net.advance(20.0)
-    assert net.agents["ann"].suspects() == {"bob": "down"}
+    assert net.agents["ann"].suspected_neighbours() == {"bob": "down"}
     assert net.agents["dan"].round <= 12  # an agent can lead the paused one by at most one round per hop
     net.advance(15.0)
-    assert net.agents["ann"].suspects() == {}
+    assert net.agents["ann"].suspected_neighbours() == {}
     net.run()
 
 

@@ -25,7 +25,7 @@ def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
     The run must be long enough for that.
     """
     furthest = 0
-    take_in = LaunchState.heard
+    take_in = LaunchState.handle_host_message
 
     def heard(self: LaunchState, host: int, message: dict[str, Any]) -> None:
         nonlocal furthest
@@ -37,5 +37,5 @@ def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
         while at > furthest:  # noqa: ASYNC110  # there is no event to wait on
             await asyncio.sleep(LOOK_EVERY)
 
-    monkeypatch.setattr(LaunchState, "heard", heard)
-    monkeypatch.setattr(Chaos, "_until", until)
+    monkeypatch.setattr(LaunchState, "handle_host_message", heard)
+    monkeypatch.setattr(Chaos, "_sleep_until", until)

@@ -50,7 +50,7 @@ async def test_process_without_a_runner_cuts_what_a_file_says(tmp_path, monkeypa
     monkeypatch.setattr(standalone, "ALIVE_EVERY", 0.001)
     alone = standalone.Standalone({}, None, path := tmp_path / "cuts", stay=True, quiet=True)
     alone._host = Host()
-    looking = asyncio.create_task(alone._keep_cutting(path))
+    looking = asyncio.create_task(alone._poll_blocked_links(path))
     async with asyncio.timeout(60):
         path.write_text('[["a00", "a0')  # a partially written file
         cuts.write(tmp_path, [("a00", "a02")])
@@ -65,10 +65,10 @@ def test_damaged_file_of_cuts_is_named_once_and_ends_no_run(tmp_path):
     warnings, told = [], []
     looking = cuts.Cuts(tmp_path, told.append, Journal(tmp_path, warnings.append), warnings.append)
     cuts.write(tmp_path, [("a00", "a02")])
-    looking.look()
+    looking.forward_changes()
     (tmp_path / cuts.NAME).write_text('["a00"')
-    looking.look()
-    looking.look()
+    looking.forward_changes()
+    looking.forward_changes()
     assert (told, looking.links) == ([[("a00", "a02")]], [("a00", "a02")])
     (warning,) = warnings
     assert "cuts.json" in warning

@@ -167,8 +167,8 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
                 client.close()
 
         client.on_message = deliver
-        client.subscribe(switchboard.topics())
-        network.call_later(0.01, agent.hello)
+        client.subscribe(switchboard.subscribed_topics())
+        network.call_later(0.01, agent.announce_ready)
 
     for name, part in parts.items():
         join(name, part)

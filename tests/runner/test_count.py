@@ -17,7 +17,7 @@ def work(*, terminal: bool, quiet: bool = False) -> str:
         for failed in (0, 1, 1):
             now[0] += 0.6 * LINE_EVERY
             count.advance(f"{failed} failed" if failed else "")
-            with count.aside():
+            with count.hidden_bar():
                 file.write("a result\n")
     return file.getvalue().replace("a result\n", "")
 

@@ -31,7 +31,7 @@ def result(tmp_path_factory) -> Result:
 
 
 def test_the_frame_goes_with_that_of_the_utilities(result):
-    both = WANTS.merge(result.to_frame("pandas"), on="agent", validate="one_to_one")
+    both = WANTS.merge_input_update(result.to_frame("pandas"), on="agent", validate="one_to_one")
     assert len(both) == 4
     # At the optimum, v(x) = theta x^2 + sigma x has the same slope for all agents, and the shares sum to 8.
     assert list(both.allocation) == pytest.approx(list(both.sigma - 9.5), abs=1e-6)

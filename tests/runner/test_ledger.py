@@ -41,8 +41,8 @@ def test_whatever_is_lost_repeated_and_overtaken_every_row_is_taken_in_once_and_
                 taken += new.rounds.tolist()
     assert taken == list(range(starts[-1]))
     assert (ledger.missing, ledger.lost.total()) == ({"b"}, 0)
-    assert ledger.receipts() == [("a", 0, 0, starts[-1] + 1)]
-    assert ledger.receipts() == []
+    assert ledger.take_acknowledgements() == [("a", 0, 0, starts[-1] + 1)]
+    assert ledger.take_acknowledgements() == []
 
 
 def test_a_batch_that_reaches_back_gives_only_what_is_new():
@@ -77,7 +77,7 @@ def test_streams_are_counted_apart_and_the_oldest_is_forgotten_first():
 def test_a_second_ledger_goes_on_where_the_receipts_of_the_first_one_end():
     ledger = AcknowledgedRows(["a"])
     ledger.accept(batch(0, 3))
-    second = AcknowledgedRows(["a"], ledger.receipts())
+    second = AcknowledgedRows(["a"], ledger.take_acknowledgements())
     assert second.accept(batch(0, 3, floor=0)) is None
     assert second.accept(batch(3, 1, floor=3)) is not None
     assert not second.lost.total()

@@ -21,12 +21,12 @@ def account(life, *, sent=0, rejected=None, first=None, heard=None, **other):
 
 def test_the_newest_account_of_every_life_is_added_up():
     lives = IncarnationCounters()
-    lives.heard("a", account(0, sent=3, rejected={"ahead": 1}))
-    lives.heard("a", account(0, sent=5, rejected={"ahead": 1, "body": 2}, first=7.0, heard={"b": 4}))
-    lives.restarted("a")  # the restarted agent is killed again before it reports its counters
-    lives.restarted("a")
-    lives.heard("a", account(2, sent=4, rejected={"body": 1}, first=9.0, resent=6, heard={"b": 2, "c": 1}))
-    lives.heard("b", account(0, sent=100))
+    lives.update_counters("a", account(0, sent=3, rejected={"ahead": 1}))
+    lives.update_counters("a", account(0, sent=5, rejected={"ahead": 1, "body": 2}, first=7.0, heard={"b": 4}))
+    lives.count_restart("a")  # the restarted agent is killed again before it reports its counters
+    lives.count_restart("a")
+    lives.update_counters("a", account(2, sent=4, rejected={"body": 1}, first=9.0, resent=6, heard={"b": 2, "c": 1}))
+    lives.update_counters("b", account(0, sent=100))
     total = lives.total("a")
     assert (total["sent"], total["resent"], total["rejected"]) == (9, 6, {"ahead": 1, "body": 3})
     assert (total["restarts"], total["first_round_at"]) == (2, 7.0)

@@ -10,12 +10,12 @@ def test_an_hour_in_which_the_process_was_stopped_does_not_count(monkeypatch):
     monkeypatch.setattr(time, "monotonic", lambda: now)
     patience = StallTimer(60.0)
     now += 3600.0
-    assert not patience.is_over(100.0)
+    assert not patience.has_expired(100.0)
     now += 1.0
-    assert not patience.is_over(now)  # reports queued during the pause now show recent progress
+    assert not patience.has_expired(now)  # reports queued during the pause now show recent progress
     looks = 0
     since = now
-    while not patience.is_over(since):
+    while not patience.has_expired(since):
         now += 1.0
         looks += 1
     assert looks == 61

@@ -47,7 +47,7 @@ def test_the_network_is_in_the_phase_of_its_last_agent():
         ]:
             shown.update(agent, told)
             phases.append(shown.phase)
-        shown.finished("b")
+        shown.mark_finished("b")
         phases.append(shown.phase)
     assert phases == ["starting"] * 2 + ["discovery"] * 2 + ["agreeing"] * 2 + ["running"] * 3 + ["stopping"]
 
@@ -55,7 +55,7 @@ def test_the_network_is_in_the_phase_of_its_last_agent():
 def test_the_facts_cover_all_agents():
     clock = Clock()
     with Progress(console()[0], ["a", "b", "c"], total=500, quiet=True, clock=clock) as shown:
-        assert shown.facts() == {"phase": "starting", "agents": "0 of 3 connected, 0 finished"}
+        assert shown.panel_lines() == {"phase": "starting", "agents": "0 of 3 connected, 0 finished"}
         shown.update("stranger", info(7))
         shown.update("a", info(0))
         shown.update("b", info(0))
@@ -67,8 +67,8 @@ def test_the_facts_cover_all_agents():
         shown.update("c", info(100, state="gone"))
         clock.now = 8.0
         shown.update("a", info(104, record={"residual": 3e-4, **FACTS}, rejected={"undecodable": 2}))
-        shown.note("recorder", "failed")
-        assert shown.facts() == {
+        shown.set_status_note("recorder", "failed")
+        assert shown.panel_lines() == {
             "phase": "running",
             "agents": "3 of 3 connected, 1 finished",
             "round": "100 to 104 (at most 500), 25 per second",
@@ -77,8 +77,8 @@ def test_the_facts_cover_all_agents():
             "dropped": "3 undecodable",
             "recorder": "failed",
         }
-        shown.note("recorder", "")
-        assert "recorder" not in shown.facts()
+        shown.set_status_note("recorder", "")
+        assert "recorder" not in shown.panel_lines()
 
 
 def test_without_a_terminal_each_phase_is_one_line():
@@ -88,7 +88,7 @@ def test_without_a_terminal_each_phase_is_one_line():
             shown.update("a", info(k, "survey"))
         for k in range(50, 90):
             shown.update("a", info(k, record=FACTS))
-        shown.note("recorder", "disk full")
+        shown.set_status_note("recorder", "disk full")
     assert file.getvalue().splitlines() == [
         "discovery: 1 agents, round 0, 0.0 s",
         "running: 1 agents, round 50, 0.0 s; contraction bound 0.992717 per round, at xi 0.9927, delta 15.96",
@@ -120,7 +120,7 @@ def test_quiet_says_nothing():
         where, file = console(terminal)
         with Progress(where, ["a"], quiet=True) as shown:
             shown.update("a", info(3))
-            shown.note("recorder", "disk full")
+            shown.set_status_note("recorder", "disk full")
         assert file.getvalue() == ""
 
 
@@ -150,10 +150,10 @@ def test_neighbours_that_seem_to_be_down_are_named_with_their_accusers():
     progress = Progress(Console(file=io.StringIO()), ["a", "b", "c"])
     progress.update("a", {"round": 3, "kind": "play", "suspects": {"c": "suspect"}})
     progress.update("b", {"round": 3, "kind": "play", "suspects": {"c": "down"}})
-    assert progress.facts()["suspected down"] == "c (reported by a, b)"
+    assert progress.panel_lines()["suspected down"] == "c (reported by a, b)"
     progress.update("a", {"round": 4, "kind": "play", "suspects": {}})
     progress.update("b", {"round": 4, "kind": "play"})
-    assert "suspected down" not in progress.facts()
+    assert "suspected down" not in progress.panel_lines()
 
 
 def test_without_a_terminal_who_seems_to_be_down_is_named_once_and_so_is_who_is_heard_again():
@@ -194,10 +194,10 @@ def test_whom_an_agent_doubted_that_has_its_result_does_not_seem_to_be_down():
     clock = Clock()
     with Progress(screen, ["a", "b"], clock=clock) as shown:
         shown.update("a", info(3, suspects={"b": "down"}))
-        assert "suspected down" in shown.facts()
+        assert "suspected down" in shown.panel_lines()
         clock.now += 2
-        shown.finished("a")
-        assert "suspected down" not in shown.facts()
+        shown.mark_finished("a")
+        assert "suspected down" not in shown.panel_lines()
     assert file.getvalue().splitlines() == ["suspected down: b (reported by a)", "responding again: b"]
 
 
@@ -207,7 +207,7 @@ def test_who_makes_others_start_again_is_named_with_who_says_so():
         shown.update("a", info(1, restarted_by={"c": 32}))
         shown.update("b", info(1, restarted_by={"a": 2, "c": 31}))
         assert (
-            shown.facts()["epoch restarts"]
+            shown.panel_lines()["epoch restarts"]
             == "63 times by c (reported by a, b); 2 times by a (reported by b)"
         )
 
@@ -218,10 +218,10 @@ def test_a_storm_of_restarts_is_warned_of_once_for_each_neighbour_that_is_named(
     few = {"rejected": {"duplicate": 3}, "restarted_by": {"c": 5}}
     many = {"rejected": {"epoch-storm": 3}, "restarted_by": {"c": 35, "b": 1}}
     for agent, account in (("a", few), ("a", many), ("a", many), ("b", many)):
-        storms.heard(agent, account)
+        storms.check_progress_report(agent, account)
     (text,) = warned
     assert "agent a has restarted 35 times at the request of c" in text
-    storms.heard("a", {**many, "restarted_by": {"d": 90, "c": 35}})
+    storms.check_progress_report("a", {**many, "restarted_by": {"d": 90, "c": 35}})
     assert len(warned) == 2
 
 

@@ -74,13 +74,13 @@ def test_a_batch_survives_the_wire():
         True,
     )
     assert got.values.tolist() == [[0.0, 1.0], [2.0, 3.0]]
-    assert got.rows == 4
+    assert got.value_count == 4
 
 
 def test_the_last_batch_may_be_empty():
     got = decode_batch(payload(columns=(), rounds=(), last=True), "n1")
     assert got.last
-    assert got.rows == 0
+    assert got.value_count == 0
 
 
 @pytest.mark.parametrize(

@@ -51,7 +51,7 @@ def test_every_mechanism_has_a_scenario():
 def assert_page_ends_on(result):
     page = Follower(scene.read(Path(result.run_dir)))
     page.open()
-    frames, outcome = page.frames, page.sketch()["outcome"]
+    frames, outcome = page.frames, page.status_to_json()["outcome"]
     assert (outcome["rounds"], outcome["play_rounds"]) == (result.rounds, result.play_rounds)
     assert frames.latest.max() == result.rounds - 1
     shown, expected = {}, {}

@@ -19,12 +19,12 @@ class OneRound(Agent):
     """
 
     class Keeper(RoundSynchroniser):
-        def _repeat(self, *what, **how):
+        def _retransmit_to(self, *what, **how):
             conversation = self.agent.conversation
             conversation.kept = conversation.kept[-1:]
-            super()._repeat(*what, **how)
+            super()._retransmit_to(*what, **how)
 
-    def make_keeper(self):
+    def create_synchroniser(self):
         return self.Keeper(self)
 
 
@@ -36,7 +36,7 @@ class AcknowledgesReceipt(Agent):
     delivered: set = set()  # noqa: RUF012 - deliberately shared by all agents of the run
 
     class Keeper(RoundSynchroniser):
-        def _repeat(self, *what, **how):
+        def _retransmit_to(self, *what, **how):
             agent = self.agent
             kept, newest = agent.conversation.kept, agent.round
             agent.conversation.kept = [
@@ -44,10 +44,10 @@ class AcknowledgesReceipt(Agent):
                 for round_, outgoing in zip(range(newest - len(kept) + 1, newest + 1), kept, strict=True)
                 if (agent.id, what[0], agent.epoch, round_) not in agent.delivered
             ]
-            super()._repeat(*what, **how)
+            super()._retransmit_to(*what, **how)
             agent.conversation.kept = kept
 
-    def make_keeper(self):
+    def create_synchroniser(self):
         return self.Keeper(self)
 
     def receive(self, message):
@@ -135,10 +135,10 @@ class GivesUp(Agent):
 class Raises(Agent):
     """A faulty agent that raises an exception when it receives a duplicate message."""
 
-    def reject(self, kind):
+    def count_dropped_message(self, kind):
         if kind == "duplicate":
             raise KeyError(kind)
-        super().reject(kind)
+        super().count_dropped_message(kind)
 
 
 class Trusting(Agent):
@@ -147,10 +147,10 @@ class Trusting(Agent):
     """
 
     class Keeper(TickSynchroniser):
-        def take(self, message):
-            super().take(replace(message, since=2**60))
+        def receive_message(self, message):
+            super().receive_message(replace(message, since=2**60))
 
-    def make_keeper(self):
+    def create_synchroniser(self):
         return self.Keeper(self, self._part.tick)
 
 
@@ -158,11 +158,11 @@ class Silent(Agent):
     """A faulty asynchronous agent that stops retransmitting once it has a result."""
 
     class Keeper(TickSynchroniser):
-        def again(self):
-            if self.agent.playing:
-                super().again()
+        def retransmit_needed_messages(self):
+            if self.agent.is_running:
+                super().retransmit_needed_messages()
 
-    def make_keeper(self):
+    def create_synchroniser(self):
         return self.Keeper(self, self._part.tick)
 
 
@@ -171,10 +171,10 @@ class KeepsOldWords(Agent):
     agents therefore still count that neighbour as a participant.
     """
 
-    def go_on_without(self, who):
-        self.neighbours.drop(who, self.clock())
-        self.conversation.relink(self._relink())
-        for slot in (self.keeper._now, self.keeper._next) if not self.free else ():
+    def exclude_neighbours(self, who):
+        self.neighbours.exclude(who, self.clock())
+        self.conversation.switch_neighbours(self._update_link_topics())
+        for slot in (self.keeper._now, self.keeper._next) if not self.is_asynchronous else ():
             for j in who:
                 slot.pop(j, None)
         self.keeper.advance()
@@ -185,21 +185,21 @@ class ForgetsWhoDidNotJoin(Agent):
 
     dropping = False
 
-    def go_on_without(self, who):
+    def exclude_neighbours(self, who):
         self.dropping = self.state is JOINING
-        super().go_on_without(who)
+        super().exclude_neighbours(who)
         self.dropping = False
 
-    def _remember_afresh(self):
+    def _reset_recovery_data(self):
         if not self.dropping:
-            super()._remember_afresh()
+            super()._reset_recovery_data()
 
 
 class NeverTakesBack(Agent):
     """A faulty agent that never readmits a neighbour that it wrongly suspected of having died."""
 
     class Membership(Membership):
-        def admit(self, src, epoch):
+        def readmit_neighbour(self, src, epoch):
             pass
 
     def __init__(self, part, *args, ask, **how):

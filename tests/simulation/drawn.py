@@ -18,7 +18,7 @@ def cases_of(seeds, agents, free=None):
     """Generate a simulation case for each seed, and yield those with at most ``agents`` agents. ``free=True``
     keeps only asynchronous cases, and ``free=False`` only round-based ones.
     """
-    played = SimulationInstance.reference
+    played = SimulationInstance.reference_run
 
     def reference(instance):
         if len(instance.parts) > agents or free not in (None, instance.free):
@@ -27,7 +27,7 @@ def cases_of(seeds, agents, free=None):
 
     for seed in seeds:
         case = None
-        with mock.patch.object(SimulationInstance, "reference", reference), contextlib.suppress(_Unwanted):
+        with mock.patch.object(SimulationInstance, "reference_run", reference), contextlib.suppress(_Unwanted):
             case = draw(seed)
         if case is not None:
             yield case

@@ -120,7 +120,7 @@ def test_a_stopping_rule_that_is_wrong_is_found(monkeypatch, counters, said):
     monkeypatch.setattr(allocating, "counters", counters)
     instance.cache_clear()
     try:
-        broken = [instance("small", "private-goods", k).reference().broken for k in range(6)]
+        broken = [instance("small", "private-goods", k).reference_run().broken for k in range(6)]
     finally:
         instance.cache_clear()
     assert any(said in text for texts in broken for text in texts), broken

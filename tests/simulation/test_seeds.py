@@ -45,7 +45,7 @@ def test_a_slice_of_seeds_holds_in_which_agents_leave_die_and_join_late():
 def test_references_keep_their_own_promises(workload):
     for topology in ("small", "small-directed"):
         for number in range(4) if workload in workloads(topology) else ():
-            reference = instance(topology, workload, number).reference()
+            reference = instance(topology, workload, number).reference_run()
             assert reference.broken == [], (topology, number)
             assert set(reference.results) == set(instance(topology, workload, number).parts)
 
@@ -53,7 +53,7 @@ def test_references_keep_their_own_promises(workload):
 def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
     # Generating a case normally runs it once without faults to measure its length. Skip that run to save
     # time: the length affects only when faults occur, and not which kinds are drawn.
-    monkeypatch.setattr(SimulationInstance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
+    monkeypatch.setattr(SimulationInstance, "reference_run", lambda self: Reference({}, 100, {}, [], 1, 2.0))
     cases = [draw(seed) for seed in range(80)]
     assert {case.instance.name.split("/")[0] for case in cases} == set(TOPOLOGIES)
     assert {case.store for case in cases} == {"memory", "disk", "torn", "full", "none"}

@@ -112,8 +112,8 @@ def test_a_decision_that_does_not_finish_fails_the_study(study):
 
 
 def test_a_device_that_keeps_its_limit_too_long_fails_the_capacity_check(study, monkeypatch):
-    limit_of = Limits.limit_of
-    monkeypatch.setattr(Limits, "limit_of", lambda self, k: max(limit_of(self, k), limit_of(self, k - 1)))
+    limit_of = Limits.limit_in_interval
+    monkeypatch.setattr(Limits, "limit_in_interval", lambda self, k: max(limit_of(self, k), limit_of(self, k - 1)))
     code, summary = study(GOODS, DAY)
     assert (code, list_failures(summary)) == (1, {"capacity": "the devices' limits peaked at 12 of 10"})
 

@@ -17,7 +17,7 @@ def test_students_quantile_is_scipys(freedom, level):
 
 def test_students_interval_is_scipys():
     x = [3.0, 4.5, 1.0, 9.0, 2.0]
-    low, high = stats.t.interval(0.95, 4, loc=np.mean(x), scale=stats.sem(x))
+    low, high = stats.t.read_bounds(0.95, 4, loc=np.mean(x), scale=stats.sem(x))
     found = estimate(x)
     assert (found.runs, found.mean, found.deviation) == (
         5,

@@ -79,7 +79,7 @@ def test_long_ids_are_shortened_on_the_canvas_and_whole_in_the_list() -> None:
 
 def test_labels_never_cover_each_other() -> None:
     canvas = Canvas(60, 20)
-    spots = canvas.spread(np.zeros((12, 2)), 3)
+    spots = canvas.place_nodes(np.zeros((12, 2)), 3)
     assert len(set(spots)) == 12
 
 

@@ -73,7 +73,7 @@ def test_a_loaded_scenario_may_be_changed(name):
     "table",
     [
         FRAME.set_index("agent"),
-        FRAME.drop(columns="agent"),
+        FRAME.exclude(columns="agent"),
         pa.Table.from_pylist(ROWS),
         {row["agent"]: {"theta": row["theta"], "sigma": row["sigma"]} for row in ROWS},
     ],

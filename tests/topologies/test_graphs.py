@@ -156,9 +156,9 @@ def test_a_topology_with_its_own_seed_keeps_it() -> None:
 def test_random_trees_are_trees_and_directed_rings_strongly_connected(
     n: int, seed: int, data: st.DataObject
 ) -> None:
-    assert nx.is_tree(RandomTree(generator="random-tree", agents=n).draw(seed))
+    assert nx.is_tree(RandomTree(generator="random-tree", agents=n).generate(seed))
     chords = data.draw(st.integers(0, n * (n - 2)))
-    ring = DirectedRing(generator="directed-ring", agents=n, chords=chords).draw(seed)
+    ring = DirectedRing(generator="directed-ring", agents=n, chords=chords).generate(seed)
     assert nx.is_strongly_connected(ring)
     assert ring.number_of_edges() == n + chords
     assert nx.number_of_selfloops(ring) == 0

@@ -71,7 +71,7 @@ async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, ex
 
     def watch(agent, progress):
         playing.add(agent)
-        if len(playing) == 9 and 3 in cluster.workers:
+        if len(playing) == 9 and 3 in cluster.threads_by_worker:
             cluster.scale(2)
 
     def warn(text):

@@ -152,7 +152,7 @@ class _Parser:
             while self.accept(":"):  # Skip the port in DOT's `node:port` syntax.
                 self.read_name()
             if name not in self.graph.nodes:
-                self.graph.add(name)
+                self.graph.add_node(name)
             names.append(name)
         return names
 

@@ -188,12 +188,12 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
     if fourth:
         sheet.capacity_notes.append(f"columns after the third are ignored, first in line {fourth}")
     if alone:
-        sheet.check()
+        sheet.validate_endpoints()
         for node, k in alone.items():
             if node in sheet.nodes:
                 sheet.notes.append(f"line {k}: {node!r} has no other end, and edges in other lines")
             else:
-                sheet.add(node)
+                sheet.add_node(node)
     return sheet
 
 

@@ -32,7 +32,7 @@ def read(text: str) -> GraphData:
     sheet = GraphData(directed=_one(graph, "directed") == "1", by_label=True)
     for node in graph.get("node", []):
         name = _needed(node, "id", "a node")
-        sheet.add(name, _one(node, "label"))
+        sheet.add_node(name, _one(node, "label"))
         if _one(node, "isGroup") == "1":
             groups.add(name)
     for edge in graph.get("edge", []):
@@ -40,7 +40,7 @@ def read(text: str) -> GraphData:
         sheet.links.append(FileEdge(a, b, _one(edge, "capacity")))
     if not sheet.nodes and sheet.links:
         raise Unreadable("it has edges and no nodes")
-    sheet.without_groups(groups)
+    sheet.remove_group_nodes(groups)
     return sheet
 
 

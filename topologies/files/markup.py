@@ -89,7 +89,7 @@ def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
         if name == "key":
             keys[element.get("for", "all"), element.get("id", "")] = element.get("attr.name", "")
         elif name == "node":
-            sheet.add(_needed(element, "id"), _label(element, keys))
+            sheet.add_node(_needed(element, "id"), _label(element, keys))
             element.clear()
         elif name == "edge":
             ends = _needed(element, "source"), _needed(element, "target")
@@ -108,7 +108,7 @@ def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     if sheet.directed and len(arrows) == len(sheet.links) > 0 and not any(arrows):
         sheet.directed = False
         sheet.notes.append("its lines are drawn without arrow heads, so edges go both ways")
-    sheet.without_groups(groups)
+    sheet.remove_group_nodes(groups)
     return sheet
 
 
@@ -150,7 +150,7 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
         elif name == "attribute" and path[-1].get("class") == "edge":
             titles[element.get("id", "")] = element.get("title", "")
         elif name == "node":
-            sheet.add(_needed(element, "id"), element.get("label"))
+            sheet.add_node(_needed(element, "id"), element.get("label"))
             element.clear()
         elif name == "edge":
             ends = _needed(element, "source"), _needed(element, "target")
@@ -169,7 +169,7 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     for what, seen in (("nodes", len(sheet.nodes)), ("edges", len(sheet.links))):
         if counts.get(what, str(seen)) != str(seen) and not groups:
             sheet.notes.append(f"the file declares {counts[what]} {what} but contains {seen}")
-    sheet.without_groups(groups)
+    sheet.remove_group_nodes(groups)
     return sheet
 
 
@@ -182,7 +182,7 @@ def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
         name = _name(element)
         parts = {_name(part): (part.text or "").strip() for part in element}
         if name == "node":
-            sheet.add(_needed(element, "id"))
+            sheet.add_node(_needed(element, "id"))
         elif name in ("link", "demand"):
             missing = [part for part in ("source", "target") if not parts.get(part)]
             if missing:
@@ -192,9 +192,9 @@ def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
             more = [
                 part.text or "" for part in element.iterfind("{*}additionalModules/{*}addModule/{*}capacity")
             ]
-            sheet.links.append(FileEdge(parts["source"], parts["target"], carries.of(installed, more)))
+            sheet.links.append(FileEdge(parts["source"], parts["target"], carries.link_capacity(installed, more)))
         elif name == "demand":
             numbers = parts.get("demandValue", "1"), parts.get("routingUnit", "1")
             sheet.demands[_needed(element, "id")] = demand_of(parts["source"], parts["target"], *numbers)
-    carries.tell(sheet)
+    carries.add_notice(sheet)
     return sheet

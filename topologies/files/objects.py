@@ -54,7 +54,7 @@ def _node_link(data: Mapping[str, object], directed: bool | None) -> GraphData:
     for k, node in enumerate(nodes):
         given = node if isinstance(node, dict) else {"id": node}
         key = next((key for key in ("id", "name") if key in given), None)
-        sheet.add(str(k) if key is None else _scalar(given[key]), _label(given))
+        sheet.add_node(str(k) if key is None else _scalar(given[key]), _label(given))
     ends = [(_end(link, "source", 0), _end(link, "target", 1)) for link in links]
     if any(end not in sheet.nodes for pair in ends for end in pair):
         names = dict(enumerate(sheet.nodes))
@@ -84,7 +84,7 @@ def _adjacency(data: Mapping[str, object], directed: bool | None) -> GraphData:
         raise Unreadable("adjacency is not as long as the list of nodes")
     sheet = GraphData(directed=directed, both_named=not directed)
     for node in nodes:
-        sheet.add(_scalar(_of(node, "id")), _label(node))
+        sheet.add_node(_scalar(_of(node, "id")), _label(node))
     for a, row in zip(sheet.nodes, rows, strict=True):
         if not isinstance(row, list):
             raise Unreadable(f"the neighbours of {a!r} are not a list")
@@ -105,10 +105,10 @@ def _cytoscape(elements: object, directed: bool | None) -> GraphData:
             ends = _scalar(data["source"]), _scalar(_of(data, "target"))
             sheet.links.append(FileEdge(*ends, _capacity(data)))
         else:
-            sheet.add(_scalar(_of(data, "id")), _label(data))
+            sheet.add_node(_scalar(_of(data, "id")), _label(data))
             if data.get("parent") is not None:
                 groups.add(_scalar(data["parent"]))
-    sheet.without_groups(groups)
+    sheet.remove_group_nodes(groups)
     return sheet
 
 
@@ -121,7 +121,7 @@ def _tree(data: Mapping[str, object]) -> GraphData:
     while waiting:
         parent, node = waiting.pop()
         name = _scalar(node["id"]) if isinstance(node, dict) and "id" in node else str(len(sheet.nodes))
-        sheet.add(name, _label(node))
+        sheet.add_node(name, _label(node))
         if parent is not None:
             sheet.links.append(FileEdge(parent, name))
         children = node.get("children") or []

@@ -87,10 +87,10 @@ def _vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None
     if len(rows) > count:
         raise Unreadable(f"line {line}: {len(rows)} vertices below *Vertices {count}")
     for _, words in rows:
-        sheet.add(words[0], words[1] if len(words) > 1 else None)
+        sheet.add_node(words[0], words[1] if len(words) > 1 else None)
     for number in map(str, range(1, count + 1) if len(rows) < count else ()):
         if number not in sheet.nodes:
-            sheet.add(number)
+            sheet.add_node(number)
     if len(sheet.nodes) != count:
         raise Unreadable(f"line {line}: vertices with numbers beyond *Vertices {count}")
 

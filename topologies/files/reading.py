@@ -119,7 +119,7 @@ def read(
         if idle := [flow for flow, demand in sheet.demands.items() if not demand.value]:
             sheet.demands = {flow: demand for flow, demand in sheet.demands.items() if demand.value}
             sheet.capacity_notes.append(f"{counted(len(idle), 'demand')} of 0 left out")
-        sheet.check()
+        sheet.validate_endpoints()
     except NotText as error:
         expected = f'UTF-8, or its encoding as {key}.encoding, such as "cp1252" or "cp1250"'
         raise invalid(where, f"{shown(name)} could not be read ({error})", expected) from None

@@ -55,7 +55,7 @@ class GraphData:
 
     Attributes:
         nodes: id -> label or None, in file order.
-        links: the edges in file order. ``check`` validates their endpoints.
+        links: the edges in file order. ``validate_endpoints`` validates their endpoints.
         directed: whether edges are directed; None if the file does not specify it.
         by_label: whether this format names nodes by their labels by default.
         both_named: whether edges are normally listed at both endpoints, as in adjacency lists.
@@ -75,7 +75,7 @@ class GraphData:
     capacity_notes: list[str] = field(default_factory=list)
     separator: str = ""
 
-    def add(self, node: str, label: str | None = None) -> None:
+    def add_node(self, node: str, label: str | None = None) -> None:
         """Add a node.
 
         Raises:
@@ -86,7 +86,7 @@ class GraphData:
         not_too_many(len(self.nodes) + 1)
         self.nodes[node] = label.strip() or None if label is not None else None
 
-    def check(self) -> None:
+    def validate_endpoints(self) -> None:
         """Validate the edges' endpoints. If the file lists no nodes, create them from the endpoints.
 
         Raises:
@@ -104,7 +104,7 @@ class GraphData:
                 stranger = b if a in self.nodes else a
                 raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
 
-    def without_groups(self, groups: set[str]) -> None:
+    def remove_group_nodes(self, groups: set[str]) -> None:
         """Remove the nodes that the graph file uses only to group other nodes. These are the nodes in
         ``groups`` that have no edges.
         """

@@ -37,21 +37,21 @@ def read(text: str) -> GraphData:
         elif section == "ADMISSIBLE_PATHS":
             depth += line.count("(") - line.count(")")
         elif section == "NODES":
-            sheet.add(line.split()[0])
+            sheet.add_node(line.split()[0])
         elif section in ("LINKS", "DEMANDS"):
             # Parse one link or one traffic demand. SNDlib writes them in these formats:
             # LINKS: id ( source target ) installed cost cost cost ( {capacity cost}* )
             # DEMANDS: id ( source target ) routing unit, value, longest path
             match _WORD.findall(line):
                 case [_, "(", a, b, ")", installed, _, _, _, "(", *modules, ")"] if section == "LINKS":
-                    sheet.links.append(FileEdge(a, b, carries.of([installed], modules[::2]), None, k))
+                    sheet.links.append(FileEdge(a, b, carries.link_capacity([installed], modules[::2]), None, k))
                 case [name, "(", a, b, ")", unit, value, *_] if section == "DEMANDS":
                     sheet.demands[name] = demand_of(a, b, value, unit)
                 case _:
                     raise Unreadable(f"line {k}: {line[:40]!r} is not a valid line of {section}")
     if section:
         raise Unreadable(f"it ends in the middle of {section}")
-    carries.tell(sheet)
+    carries.add_notice(sheet)
     return sheet
 
 
@@ -80,7 +80,7 @@ class Capacities:
     def __init__(self) -> None:
         self._bought = 0
 
-    def of(self, installed: Iterable[str], modules: Iterable[str]) -> str | None:
+    def link_capacity(self, installed: Iterable[str], modules: Iterable[str]) -> str | None:
         """Return a link's installed capacity, or else the smallest of the purchasable capacities in
         ``modules``. Return None if it has neither.
 
@@ -96,7 +96,7 @@ class Capacities:
             self._bought += 1
         return next(iter([*there, *offered]), None)
 
-    def tell(self, sheet: GraphData) -> None:
+    def add_notice(self, sheet: GraphData) -> None:
         """Add a notice to the graph that says how many links have no installed capacity and were given their
         smallest purchasable one.
         """

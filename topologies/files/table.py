@@ -125,7 +125,7 @@ def _adjacency(rows: Rows) -> GraphData:
         nodes.update(dict.fromkeys(names))
         sheet.links += [FileEdge(names[0], other, None, None, k) for other in names[1:]]
     for node in nodes:
-        sheet.add(node)
+        sheet.add_node(node)
     return sheet
 
 
@@ -160,7 +160,7 @@ def read_matrix(rows: Rows) -> GraphData:
             raise Unreadable(f"line {line}: {strangers[0]!r} is not both a row and a column of the matrix")
     sheet = GraphData()
     for name in names:
-        sheet.add(name)
+        sheet.add_node(name)
     for k, a, cells in body:
         if len(sheet.links) > MOST_EDGES:
             raise Unreadable(f"more than {MOST_EDGES} edges")

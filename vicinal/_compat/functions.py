@@ -86,7 +86,7 @@ def robust(loaded: LoadedScenario) -> str | None:
     """Return the reason why convergence is not guaranteed for this scenario, or None. Replaced by
     ``Mechanism.forecast``.
     """
-    seen = loaded.family.forecast(loaded.game())
+    seen = loaded.family.precheck_game(loaded.game())
     return None if seen is None else seen.doubt
 
 
@@ -140,7 +140,7 @@ def last_step_of(result: Mapping[str, Any] | None) -> int | None:
 
 
 def _facts(loaded: LoadedScenario) -> Mapping[str, Any]:
-    seen = loaded.family.forecast(loaded.game(), thorough=True)
+    seen = loaded.family.precheck_game(loaded.game(), thorough=True)
     return {} if seen is None else seen.facts
 
 

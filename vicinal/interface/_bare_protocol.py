@@ -59,7 +59,7 @@ class BareProtocol(Mechanism):
         function = spec.mechanism.function
         return {} if function.startswith("__main__:") else {"mechanism.function": function}
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         problem = _find_problem(game.rules["function"])
         return None if problem is None else Precheck(refuse=f"mechanism.function: {problem}")
 

@@ -58,7 +58,7 @@ def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, object]
     """
     if outcome is None or outcome.allocation is None or run.environment is None:
         return {}
-    game = run.environment.among(run.game, run.results)
+    game = run.environment.restrict_game_to_agents(run.game, run.results)
     optimum = run.environment.optimum(game)
     if optimum is None:
         return {}
@@ -71,7 +71,7 @@ def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, object]
         "welfare": welfare,
         "optimal_welfare": best,
         "welfare_error": relative(
-            welfare - best, best, welfare, *run.environment.worth(game, optimum).values()
+            welfare - best, best, welfare, *run.environment.utilities_of_allocation(game, optimum).values()
         ),
         "tolerance": run.game.rules["stopping"]["tolerance"],
     }

@@ -60,17 +60,17 @@ class PrivateInputs(Environment):
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, object]:
         return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
-        return super().described({"value": own["value"]})
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        return super().describe_private_input({"value": own["value"]})
 
     def optimum(self, game: Game) -> Amounts | None:
         if "class" not in game.rules:
             return None
         return _instantiate(game.rules).optimum({i: x["value"] for i, x in game.private.items()})
 
-    def worth(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
         if "class" not in game.rules:
-            return super().worth(game, amounts)
+            return super().utilities_of_allocation(game, amounts)
         mechanism = _instantiate(game.rules)
         return {i: float(mechanism.utility(game.private[i]["value"], x)) for i, x in amounts.items()}
 

@@ -41,7 +41,7 @@ class PublicNetwork:
 
     Attributes:
         written: the ``[environment]`` table as the user wrote it.
-        data: the scenario's tables after ``StandingAdapter.complete``.
+        data: the scenario's tables after ``StandingAdapter.fill_required_keys``.
         spec: the validated form of ``data``.
         step: the value of ``decisions.step``, or None if the file has none.
         pooled: whether the file has fallback shares.
@@ -88,12 +88,12 @@ class StandingAdapter:
     # The public half.
 
     @classmethod
-    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         """Fill in the keys that a network file's ``[environment]`` table needs to pass scenario
         validation.
         """
 
-    def check_public(self) -> None:
+    def check_public_settings(self) -> None:
         """Validate the settings of the network file that do not depend on any member's private input."""
 
     @cached_property
@@ -103,7 +103,7 @@ class StandingAdapter:
             self.mechanism.rules(self.spec), self.mechanism.plugin_hooks.protocols["rounds"], free=False
         )
 
-    def describe_terms(self) -> dict[str, object]:
+    def public_settings(self) -> dict[str, object]:
         """Return the environment's public settings. All members that take part in a decision must agree on
         these settings, as well as on the mechanism's rules.
         """
@@ -121,7 +121,7 @@ class StandingAdapter:
         """Return the pooled resources that a member uses."""
         return self.list_capacities()
 
-    def name_allocation(self, member: str) -> Sequence[str]:
+    def allocation_entry_names(self, member: str) -> Sequence[str]:
         """Return the names of the entries in a member's allocation, or an empty sequence if they are
         unnamed.
         """
@@ -150,13 +150,13 @@ class StandingAdapter:
 
     # The private half.
 
-    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         """Return the user's classes and functions that would receive this unvalidated private input. The
         result maps each key that names such code to its ``module:name``.
         """
         return {}
 
-    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+    def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
         """Return a copy of the private input ``base`` with the values from ``update`` applied, without
         validating it.
         """
@@ -169,22 +169,22 @@ class StandingAdapter:
 
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         """Validate and return a member's private input. This method must not read files, and may import
-        only the code that ``list_classes`` returns.
+        only the code that ``list_user_code`` returns.
         """
         raise NotImplementedError
 
-    def create_bid(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
         """Return the ``Bid`` that runs the mechanism for one member in one decision. ``private`` is the
         member's input as validated by ``read_input``.
         """
         predictable = drawn_secret(self.spec.seed, member)
         secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
-        names = self.name_allocation(member)
+        names = self.allocation_entry_names(member)
         return RepeatedBid(self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule, names)
 
     # Helpers for subclasses.
 
-    def vary(self, changes: Mapping[str, object]) -> Scenario:
+    def scenario_with_changes(self, changes: Mapping[str, object]) -> Scenario:
         """Return a validated copy of the scenario with ``changes`` applied. ``changes`` maps dotted keys
         to new values.
         """
@@ -197,17 +197,17 @@ class StandingAdapter:
             table[key] = value
         return type(self.spec).model_validate({**data, "mechanism": self.spec.mechanism})
 
-    def build(self, spec: Scenario) -> dict[str, PrivateInput]:
+    def build_private_inputs(self, spec: Scenario) -> dict[str, PrivateInput]:
         """Build all members' private inputs from ``spec``, a scenario that holds placeholders for the
         inputs that are unknown.
         """
         return self.environment.build(spec, self.network.graph, self.network.folder)
 
-    def check_forecast(self, private: Mapping[str, PrivateInput]) -> None:
-        """Raise ``Invalid`` if ``Mechanism.forecast``, which checks a game before it runs, rejects this
+    def run_precheck(self, private: Mapping[str, PrivateInput]) -> None:
+        """Raise ``Invalid`` if ``Mechanism.precheck_game``, which checks a game before it runs, rejects this
         network. Use this method only if the forecast does not depend on the private inputs.
         """
-        found = self.mechanism.forecast(Game(self.rules, private, self.network.graph))
+        found = self.mechanism.precheck_game(Game(self.rules, private, self.network.graph))
         if found is not None and found.refuse is not None:
             key, _, rest = found.refuse.partition(": ")
             got, _, expected = rest.partition("; expected ")

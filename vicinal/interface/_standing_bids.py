@@ -84,7 +84,7 @@ class RepeatedBid(Bid):
         if lottery_rule is not None:
             self.terms = Terms((float(int(derive("lottery")[:10], 16)),))
 
-    def play(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         rules = self.rules
         if self._lottery_rule is not None:
             rules = {**rules, self._lottery_rule: int(roll.totals.sums[0])}
@@ -101,7 +101,7 @@ class RepeatedBid(Bid):
         failed = not result.get("satisfied", True)
         return Proposal(payment=payment, terms=Terms((payment or 0.0,), (float(failed),)), result=result)
 
-    def judge(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
         return Verdict((NOT_CONVERGED,) if totals.maxima[0] else (), {"payments": totals.sums[0]})
 
 

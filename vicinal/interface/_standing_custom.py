@@ -25,7 +25,7 @@ class CustomAdapter(StandingAdapter):
     """
 
     @classmethod
-    def complete(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
         top, *keys = (environment.plugin_hooks.agent_table or "").split(".")
         if top != "environment":
             return
@@ -37,13 +37,13 @@ class CustomAdapter(StandingAdapter):
         if environment.section.model_fields[keys[0]].is_required():
             section.setdefault(keys[0], {})
 
-    def list_classes(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         if self.environment.kind == PRIVATE_INPUTS:
             return {}
         kind = type(self.environment)
         return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
 
-    def merge(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+    def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
         if self.environment.plugin_hooks.agent_table is None or base.keys() == {"value"}:
             check_keys(update, (), base)
         if self.environment.plugin_hooks.agent_table is None:
@@ -59,10 +59,10 @@ class CustomAdapter(StandingAdapter):
         if table is None:
             return dict(values)
         entry = values["value"] if values.keys() == {"value"} else dict(values)
-        spec = self.vary({table: dict.fromkeys(self.network.graph, entry)})
+        spec = self.scenario_with_changes({table: dict.fromkeys(self.network.graph, entry)})
         if self.mechanism.rules(spec) != self.mechanism.rules(self.spec):
             raise invalid("mechanism.name", f"its rules depend on {table}", "rules made of public data only")
-        return self.build(spec)[member]
+        return self.build_private_inputs(spec)[member]
 
 
 def _outline(value: object) -> object:

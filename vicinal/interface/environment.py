@@ -52,7 +52,7 @@ class Environment(Plugin):
     allocates_without_utilities: ClassVar[bool] = False
     standing_adapter_path: ClassVar[str | None] = None
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Return the keys and values for ``[environment]`` that make the agents share these capacities."""
         return {"capacities": list(capacities.values())}
 
@@ -65,7 +65,7 @@ class Environment(Plugin):
         By default a single column is the entry itself, and several become lists in one common order.
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
         """
-        return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
+        return {i: row[0] if len(row) == 1 else row for i, row in table.ordered_rows().items()}
 
     def estimate_problem_size(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
         """Return lower bounds on the problem's size without building the problem. The argument ``size``
@@ -103,7 +103,7 @@ class Environment(Plugin):
         """
         return {}
 
-    def among(self, game: Game, agents: Iterable[AgentId]) -> Game:
+    def restrict_game_to_agents(self, game: Game, agents: Iterable[AgentId]) -> Game:
         """Return the game restricted to these agents."""
         return game.among(agents)
 
@@ -138,7 +138,7 @@ class Environment(Plugin):
         """Return the utility of an allocation to an agent with the private input ``own``."""
         raise NotImplementedError(f"environment {self.kind!r} has no value()")
 
-    def worth(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
         """Return each agent's utility for the allocation. By default it depends only on what that agent
         receives.
         """
@@ -148,10 +148,10 @@ class Environment(Plugin):
         """Return the social welfare. By default it is the sum of the agents' utilities, added with
         ``math.fsum`` so that rounding errors do not accumulate.
         """
-        worth = self.worth(game, amounts)
+        worth = self.utilities_of_allocation(game, amounts)
         return math.fsum(worth[i] for i in sorted(worth))
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading and one agent's private input for display by ``vicinal show``."""
         return "[environment]  private", own
 

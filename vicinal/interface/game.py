@@ -45,7 +45,7 @@ class Game:
         return self.own
 
     def among(self, agents: Iterable[AgentId]) -> Game:
-        """Return the game restricted to these agents. ``Environment.among`` may restrict it further."""
+        """Return the game restricted to these agents. ``Environment.restrict_game_to_agents`` may restrict it further."""
         there = set(agents)
         own = {i: own for i, own in self.own.items() if i in there}
         return replace(

@@ -170,7 +170,7 @@ class Mechanism(Plugin):
         """
         return Footprint()
 
-    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+    def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Check a game before it runs, and predict the parameters that the agents will agree on.
 
         Args:
@@ -210,17 +210,17 @@ class Mechanism(Plugin):
         """
         return self.outcome if isinstance(self.outcome, OutcomeSpec) else None
 
-    def silent(self, rules: Rules) -> bool:
+    def may_skip_measurements(self, rules: Rules) -> bool:
         """Return whether this mechanism's agents may finish a run without recording any per-round
         measurements.
         """
         return self._declared_outcome is not None and not self.protocol_guarantees.records_measurements
 
-    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
         return dict(found)
 
-    def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
+    def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the recorded measurements up to the round that determined the outcome. Later rounds are
         dropped.
 

@@ -54,11 +54,11 @@ class FixedBidMisreports(_Misreports):
             inputs[agent] = problem.misreport(true, strategy.size)
         menu = OptimiserMenu(problem, inputs, agent, problem.optimiser_error)
         for bids in zip(*_replay_bids(game), strict=True):
-            menu.decide(bids)
+            menu.compute_next_outcome(bids)
 
         def evaluate(bid: float) -> list[float]:
-            outcomes = enumerate(menu.buy(t, bid) for t in range(problem.rounds))
-            rows = [(problem.utility(true, menu.share(x)), menu.price(t, x, bid)) for t, x in outcomes]
+            outcomes = enumerate(menu.outcome_with_bid(t, bid) for t in range(problem.rounds))
+            rows = [(problem.utility(true, menu.share(x)), menu.vcg_charge(t, x, bid)) for t, x in outcomes]
             return [float(mean) for mean in np.mean(rows, axis=0)]
 
         low, high = LOWEST, problem.cap

@@ -74,7 +74,7 @@ class OptimiserMenu(Generic[T]):
         self._objectives: list[ApexObjective[T]] = []
         self.outcomes: list[Vector] = []
 
-    def decide(self, bids: Sequence[float]) -> Vector:
+    def compute_next_outcome(self, bids: Sequence[float]) -> Vector:
         """Compute, store and return the outcome of the next round, given the bids of all agents."""
         start = self.outcomes[-1] if self.outcomes else None
         self._objectives.append(ApexObjective(self._problem, self._inputs, self._factors * bids, start))
@@ -93,14 +93,14 @@ class OptimiserMenu(Generic[T]):
             raise ValueError(f"utility() returned {raw}, outside {self._problem.utility_range(self._own)}")
         return scaled
 
-    def price(self, round_: int, outcome: Vector, bid: float) -> float:
+    def vcg_charge(self, round_: int, outcome: Vector, bid: float) -> float:
         """Return the agent's VCG charge: the loss that ``outcome`` imposes on everyone else.
 
         The loss is how far the objective without this agent falls below its maximum (Algorithm 1 of the APEX
         paper).
         """
         while len(self._others) <= round_:
-            without = self._with_bid(len(self._others), 0.0)
+            without = self._objective_with_bid(len(self._others), 0.0)
             self._others.append((without, without(self._optimise(without))))
         without, best = self._others[round_]
         loss = float(best - without(outcome))
@@ -113,7 +113,7 @@ class OptimiserMenu(Generic[T]):
             )
         return min(max(loss, 0.0), bid)
 
-    def quadratic_price(self, bid: float) -> float:
+    def approximate_vcg_charge(self, bid: float) -> float:
         """Return a second-order approximation of the agent's VCG charge in the latest round (Algorithm 2 of
         the APEX paper). The charge is capped at the bid.
         """
@@ -135,16 +135,16 @@ class OptimiserMenu(Generic[T]):
         slopes = bid * self._factor * (tangent @ gradient) @ axes
         return min(0.5 * float((slopes**2 / curvatures).sum()), bid)
 
-    def buy(self, round_: int, bid: float) -> Vector:
+    def outcome_with_bid(self, round_: int, bid: float) -> Vector:
         """Return the outcome that a past round would have had if this agent had bid ``bid``."""
-        return self._optimise(self._with_bid(round_, bid))
+        return self._optimise(self._objective_with_bid(round_, bid))
 
-    def try_bid(self, round_: int, bid: float) -> tuple[float, float]:
+    def utility_and_charge_with_bid(self, round_: int, bid: float) -> tuple[float, float]:
         """Return the utility and the charge that this agent would have had in a past round with ``bid``."""
-        outcome = self.buy(round_, bid)
-        return self.utility(outcome), self.price(round_, outcome, bid)
+        outcome = self.outcome_with_bid(round_, bid)
+        return self.utility(outcome), self.vcg_charge(round_, outcome, bid)
 
-    def _with_bid(self, round_: int, bid: float) -> ApexObjective[T]:
+    def _objective_with_bid(self, round_: int, bid: float) -> ApexObjective[T]:
         weights = self._objectives[round_].weights.copy()
         weights[self.index] = bid * self._factor
         return replace(self._objectives[round_], weights=weights)

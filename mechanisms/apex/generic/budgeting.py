@@ -48,7 +48,7 @@ class Budgeting(ApexMechanism[list[float]]):
         return self.projects
 
     @cached_property
-    def _plans(self) -> Vector:
+    def _affordable_plans(self) -> Vector:
         subsets = np.array(list(itertools.product((0.0, 1.0), repeat=len(self.costs))))
         return subsets[[self.feasible(subset, {}) for subset in subsets]]
 
@@ -64,7 +64,7 @@ class Budgeting(ApexMechanism[list[float]]):
         """Return the scores of the worst and the best affordable plan."""
         if len(private) != len(self.costs):
             raise ValueError(f"{len(private)} scores for {len(self.costs)} projects")
-        scores = self._plans @ private
+        scores = self._affordable_plans @ private
         return scores.min(), scores.max()
 
     def principal(self, outcome: Vector) -> float:
@@ -75,7 +75,7 @@ class Budgeting(ApexMechanism[list[float]]):
         """Return the affordable plan with the largest weighted score."""
         support = objective.weights @ np.array(list(objective.inputs.values()))
         gains = support - self.thrift * np.array(self.costs) / self.funds
-        return np.asarray(self._plans[np.argmax(self._plans @ gains)])
+        return np.asarray(self._affordable_plans[np.argmax(self._affordable_plans @ gains)])
 
     def misreport(self, private: list[float], factor: float) -> list[float]:
         """Raise the scores to the power ``factor``, keeping their signs."""

@@ -141,7 +141,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         # Run one extra exchange after the last round, so that the agents can compare their hashes of all
         # outcomes.
         for t in range(self.rounds + 1):
-            units = account.bid() if t < self.rounds else 0
+            units = account.next_bid() if t < self.rounds else 0
             revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
             require_agreement(
                 {i: x[1] for i, x in revealed.items()}, f"decision {t}: the result of optimise()"
@@ -150,14 +150,14 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 break
             bid = units / UNIT
             with locate_errors(agent, f"decision {t + 1}", hint):
-                outcome = menu.decide([x[0] / UNIT for x in revealed.values()])
-                charge = menu.price(t, outcome, bid) if self.charges == "exact" else menu.quadratic_price(bid)
-                account.charged(charge, menu.utility(outcome))
+                outcome = menu.compute_next_outcome([x[0] / UNIT for x in revealed.values()])
+                charge = menu.vcg_charge(t, outcome, bid) if self.charges == "exact" else menu.approximate_vcg_charge(bid)
+                account.record_charge(charge, menu.utility(outcome))
             digest = following(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
             mean = mean + (menu.share(outcome) - mean) / (t + 1)
             record = {f"allocation.{k}": x for k, x in enumerate(mean.tolist())}
             yield Say(None, kind="charged", accepts=_EMPTY, record={**record, "bid": bid, "charge": charge})
-        attainable, bound = yield from self._certify(agent, menu)
+        attainable, bound = yield from self._bound_deviation_utility(agent, menu)
         utility = math.fsum(account.utilities) / self.rounds
         drawn = menu.outcomes[int(chance(digest, self._agent_config.rules["draw"]) * self.rounds)]
         return _OptimiserResult(
@@ -170,7 +170,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             bound=bound - utility,
         )
 
-    def _certify(self, agent: str, menu: OptimiserMenu[T]) -> Generator[Say, Heard, tuple[float, float]]:
+    def _bound_deviation_utility(self, agent: str, menu: OptimiserMenu[T]) -> Generator[Say, Heard, tuple[float, float]]:
         """Estimate how well the agent could have done by deviating. Return two utilities per round: that of
         the best affordable constant bid found, and an upper bound for any strategy.
 
@@ -183,7 +183,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 if t % _SOLVES_PER_MESSAGE == 0:
                     yield Say(None, kind="certifying", accepts=_EMPTY)
                 with locate_errors(agent, f"certificate of decision {t + 1}"):
-                    total += menu.try_bid(t, bid)
+                    total += menu.utility_and_charge_with_bid(t, bid)
             utility, price = (total / self.rounds).tolist()
             # The user's optimiser may be inexact, so widen the bound on the agent's utility by twice its
             # error. The error enters once in the agent's best response, and once when the charge is clipped

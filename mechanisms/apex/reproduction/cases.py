@@ -120,7 +120,7 @@ def measure(case: ApexCase) -> dict[str, float]:
         scores = 0.7 * rng.random(case.agents) + 0.3 * rng.random((case.agents, case.agents))
         _, again = play("apex-allocation", scores.tolist(), case.rounds)
         assert again is not None
-        return again.equilibrium()
+        return again.compare_with_equilibrium()
     if case.what == "regret":
         scores = rng.random((case.agents, case.alternatives))
         results, _ = play("apex-voting", scores.tolist(), case.rounds, beta=case.beta)
@@ -137,7 +137,7 @@ def _theorem5(scores: Vector, rounds: int) -> dict[str, float]:
     half = rounds // 2
     bids = np.array([r.bids[half:] for r in results.values()], float).mean(axis=1) / UNIT
     utilities = again.market.own / UNIT
-    found = polished(utilities, bids, again.chances(half))
+    found = polished(utilities, bids, again.mean_probabilities(half))
     if found is None:
         return {"found": 0.0}
     return {"found": 1.0, "residual": max(residuals(utilities, found).values())}
@@ -160,7 +160,7 @@ def _not_by_vcg() -> dict[str, float]:
     missed = affordable(raw, np.array([1.1, 0.9, 2.0, 0.0])) - (raw * halves).sum(axis=1)
     _, again = play("apex-allocation", raw.tolist(), 2000)
     assert again is not None
-    return {"missed": float(np.abs(missed).max()), "third": float(again.chances(1000)[0, 2])}
+    return {"missed": float(np.abs(missed).max()), "third": float(again.mean_probabilities(1000)[0, 2])}
 
 
 def _equal_rows() -> dict[str, float]:

@@ -37,7 +37,7 @@ def draw_all(games: Mapping[float, SolvedGame], where: Path) -> list[Path]:
                     p = low[i, j]
                     text = f"{p:.0f}" if p in (0.0, 1.0) else f"{p:.2f}".lstrip("0")
                     colour = "white" if p > 0.6 else "#333333"
-                    axes.text(i, j, text, ha="center", va="center", fontsize=5.5, color=colour)
+                    axes.format_parameters(i, j, text, ha="center", va="center", fontsize=5.5, color=colour)
             ticks = range(0, points, 2)
             axes.set_xticks(ticks, [f"{k / (points - 1):g}" for k in ticks])
             axes.set_yticks(ticks, [f"{k / (points - 1):g}" for k in ticks])

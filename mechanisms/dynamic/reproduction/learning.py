@@ -36,10 +36,10 @@ def learned(book: PolicyBook, prior: Beliefs, types: tuple[int, ...], rounds: in
         if len(order) > MOST:
             raise ValueError(f"more than {MOST} beliefs are reachable from {prior}")
         pi = order[len(moves)]
-        flat, _ = book.prescribed(0, pi)
+        flat, _ = book.action_probabilities(0, pi)
         gamma = tuple(g[:, :, 0] for g in split(game, flat[None]))
         here = []
-        for profile in game.profiles():
+        for profile in game.action_profiles():
             chance = float(np.prod([g[x, a] for g, x, a in zip(gamma, types, profile, strict=True)]))
             if chance <= 0.0:
                 continue

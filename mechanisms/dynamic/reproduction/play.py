@@ -94,12 +94,12 @@ def solve(delta: float, unexpected: str) -> SolvedGame:
         for i, near in LINKS.items()
     }
     began = time.process_time()
-    book = solver(rules, PLAYERS).book()
+    book = solver(rules, PLAYERS).solve_policy()
     seconds = time.process_time() - began
     ended = lockstep.run({i: play(part) for i, part in parts.items()}, LINKS)
     if {result.table for result in ended.results.values()} != {book.mark}:
         raise RecordError(f"delta = {delta:g}: the agents' policy tables differ from the solver's")
-    found = book.verify()
+    found = book.measure_equilibrium_error()
     theta = book.tables[0].theta.reshape(POINTS, POINTS, 8)
     values = book.tables[0].values.reshape(POINTS, POINTS, 4)
     known: dict[str, Any] = {}

@@ -53,7 +53,7 @@ def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: fl
     if not program.rows or not scale:
         return np.zeros(index.shape)
     program.sums = [dict.fromkeys(column, 1.0) for column in index.reshape(len(worth), -1).T]
-    taxes = np.reshape(program.smallest(scale), index.shape)
+    taxes = np.reshape(program.smallest_optimal_taxes(scale), index.shape)
     return np.asarray(taxes - taxes.mean(axis=0))
 
 

@@ -67,7 +67,7 @@ class _TypeMisreports(_Misreports):
         own, agents = cast("FairSharing", _instantiate(game.rules)), sorted(game.private)
         if own.incentives == "dominant":
             return _Misreports._compute_payoff(game, agent, strategy, round_)
-        true, table = game.private[agent]["value"], own._tabulate(agents)
+        true, table = game.private[agent]["value"], own._tabulate_shares_and_taxes(agents)
         said = (
             true
             if type(strategy) is Strategy
@@ -164,7 +164,7 @@ class FairSharing(SealedMechanism[float]):
         if (count := math.prod(map(len, self.types.values()))) > _MOST_PROFILES:
             raise invalid("mechanism.types", f"got {count} type profiles", f"at most {_MOST_PROFILES}")
         try:
-            table = self._tabulate(tuple(values))
+            table = self._tabulate_shares_and_taxes(tuple(values))
         except Exception as error:  # the user's code may raise anything
             got = f"{type(error).__name__}: {error}"
             raise invalid("mechanism.name", got, "finite, concave valuations and positive beliefs") from error
@@ -175,7 +175,7 @@ class FairSharing(SealedMechanism[float]):
     def _marginal(self, theta: float, x: float) -> float:
         return max(1.0 - 2.0 * self.eps * self.value(x, theta), 0.0) * self.slope(x, theta)
 
-    def _probe(self, agent: str, theta: float, most: float) -> None:
+    def _check_concavity_and_slope(self, agent: str, theta: float, most: float) -> None:
         """Check at sample points that the user's ``value`` is concave and that ``slope`` is its derivative.
 
         Raise ValueError unless, on each sampled interval, the secant's slope lies between the slopes at the
@@ -190,7 +190,7 @@ class FairSharing(SealedMechanism[float]):
                     "function with the derivative slope()"
                 )
 
-    def _tabulate(self, agents: Sequence[str]) -> _SharingTable:
+    def _tabulate_shares_and_taxes(self, agents: Sequence[str]) -> _SharingTable:
         sets = [self.types[i] for i in agents]
         shape, pairs = tuple(map(len, sets)), [(i, theta) for i in agents for theta in self.types[i]]
         dearest = max(0.0, *(self._marginal(theta, max(self._minimum(i), TINY)) for i, theta in pairs))
@@ -202,7 +202,7 @@ class FairSharing(SealedMechanism[float]):
         demand = {}
         for i, theta in pairs:
             low, marginal = self._minimum(i), functools.partial(self._marginal, theta)
-            self._probe(i, theta, max(low, most))
+            self._check_concavity_and_slope(i, theta, max(low, most))
             demand[i, theta] = functools.cache(
                 functools.partial(find_demand, marginal, low=low, high=max(low, most))
             )
@@ -229,7 +229,7 @@ class FairSharing(SealedMechanism[float]):
         its share and tax for the types that all agents reported.
         """
         agents = sorted(routes.agents)
-        table = self._tabulate(agents)
+        table = self._tabulate_shares_and_taxes(agents)
         if table.gain > _TOLERANCE:
             raise TooFew(f"{len(agents)} left in its component: no taxes are truthful ({table.lie})")
         theta = self._nearest_type(agent, private)
@@ -252,7 +252,7 @@ class FairSharing(SealedMechanism[float]):
     def judge(self, run: FinishedRun) -> dict[str, object]:
         """Return the welfare and the violation of each guarantee."""
         own = cast("FairSharing", _instantiate(run.game.rules))
-        tables = [own._tabulate(sorted(part.agents)) for part in run.finished_components]
+        tables = [own._tabulate_shares_and_taxes(sorted(part.agents)) for part in run.finished_components]
         scales = [table.scale for table in tables]
         shares = {i: result["allocation"][0] for i, result in run.results.items()}
         taxes = {i: result["payment"] for i, result in run.results.items()}

@@ -40,7 +40,7 @@ def draw_all(points: Sequence[FairnessPoint], rooms: Sequence[Room], directory: 
 
 def _figure_16(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     for high, colour, dashes in zip(HIGHS, _COLOURS, DASHES, strict=False):
-        curve = sorted((p.eps, gini(p.worth())) for p in points if (p.valuation, p.high) == ("linear", high))
+        curve = sorted((p.eps, gini(p.share_values())) for p in points if (p.valuation, p.high) == ("linear", high))
         x, y = zip(*curve, strict=True)
         axes.plot(x, y, color=colour, linestyle=dashes, marker="o", markersize=3)
         _name(axes, x[0], y[0], f"{high} of 50 of the high type", colour, (8, -13 if high == 39 else 5))
@@ -66,12 +66,12 @@ def _figure_17(axes: Axes, rooms: Sequence[Room]) -> None:
 def _figure_18(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     grid = sorted((p.eps, p) for p in points if (p.mechanism, p.valuation) == ("fair", "grid"))
     x = [eps for eps, _ in grid]
-    index = [100.0 * gini(p.worth()) for _, p in grid]
+    index = [100.0 * gini(p.share_values()) for _, p in grid]
     axes.plot(x, index, color=BLUE, marker="o", markersize=3)
     axes.set_ylim(0, 80)
     other = axes.twinx()
     other.spines["right"].set_visible(True)
-    spread = [deviation(p.worth()) for _, p in grid]
+    spread = [deviation(p.share_values()) for _, p in grid]
     other.plot(x, spread, color=ORANGE, linestyle=DASHES[1], marker="s", markersize=3)
     other.set_ylim(0, 8)
     other.set_ylabel("sigma, money", color=ORANGE)

@@ -59,14 +59,14 @@ class FairnessPoint:
     shares: tuple[float, float]
     taxes: tuple[float, float]
 
-    def worth(self) -> list[float]:
+    def share_values(self) -> list[float]:
         """Return each agent's valuation of its share."""
         setting = SharingProblem(
             self.valuation, tuple((GRID if self.valuation == "grid" else LINEAR)["types"])
         )
-        return self.every(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
+        return self.expand_to_agents(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
 
-    def every(self, pair: tuple[float, ...]) -> list[float]:
+    def expand_to_agents(self, pair: tuple[float, ...]) -> list[float]:
         """Expand the values for the low and the high type to one value per agent, high-type agents first."""
         return [pair[1]] * self.high + [pair[0]] * (self.agents - self.high)
 
@@ -133,7 +133,7 @@ def rooms(*, quick: bool) -> Iterator[Room]:
     """Yield the points of Figure 17 of Sinha's thesis. They are expectations over types, so no agents run."""
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     for eps in sorted({*spaced(0.21, 14 if quick else 84), 0.025, 0.026, 0.1998}):
-        at, bounds = grid.at(eps), gains(grid.at(eps), BELIEFS, HOUSEHOLDS)
+        at, bounds = grid.with_fairness(eps), gains(grid.with_fairness(eps), BELIEFS, HOUSEHOLDS)
         yield Room(
             eps,
             externality(at, BELIEFS, HOUSEHOLDS, supplier=False),

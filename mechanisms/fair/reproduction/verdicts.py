@@ -40,11 +40,11 @@ def printed(where: str, claim: str, published: str, ours: float, note: str = "")
 
 def _table_two(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
     (point,) = (p for p in points if p.mechanism == "clarke")
-    worth = point.worth()
+    worth = point.share_values()
     rows = (
-        ("share", point.every(point.shares), ("1.477", "0.100", "0.4152", "175 %", "53 %")),
+        ("share", point.expand_to_agents(point.shares), ("1.477", "0.100", "0.4152", "175 %", "53 %")),
         ("valuation", worth, ("21.608", "0.498", "6.36", "244 %", "74 %")),
-        ("VCG tax", point.every(point.taxes), ("21.01", "1.43", "5.90", "174 %", "53 %")),
+        ("VCG tax", point.expand_to_agents(point.taxes), ("21.01", "1.43", "5.90", "174 %", "53 %")),
     )
     for name, values, (high, low, spread, relative, index) in rows:
         yield printed("Table 2", f"{name}: high type", high, values[0])
@@ -59,7 +59,7 @@ def _figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
     limit = largest_eps(linear, SHARERS) or math.nan
     yield printed("Fig. 16", "eps_max, in the text", "14", limit)
     formula = 0.5 * (51 / 1.75 + 0.75**2 / (1.75 * 49))
-    fails = witness(linear.at(formula), SHARERS) is not None
+    fails = witness(linear.with_fairness(formula), SHARERS) is not None
     yield Claim(
         "Fig. 16",
         "eps_max, by (5.20)",
@@ -70,7 +70,7 @@ def _figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
         known=True,
     )
     for high in HIGHS:
-        curve = sorted((p.eps, gini(p.worth())) for p in points if (p.valuation, p.high) == ("linear", high))
+        curve = sorted((p.eps, gini(p.share_values())) for p in points if (p.valuation, p.high) == ("linear", high))
         first, last = curve[0][1], curve[-1][1]
         down = all(b <= a + 1e-12 for (_, a), (_, b) in itertools.pairwise(curve))
         text = f"{first:.2f} to {last:.3f}"
@@ -101,8 +101,8 @@ def _figure_17(rooms: Sequence[Room]) -> Iterator[Claim]:
 def _figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
     grid = {p.eps: p for p in points if (p.mechanism, p.valuation) == ("fair", "grid")}
     for eps, published in ((0.0, "73 %"), (0.025, "55 %"), (0.2, "15 %")):
-        yield printed("Fig. 18", f"Gini at eps = {eps:g}", published, 100.0 * gini(grid[eps].worth()))
-    spread = [deviation(grid[eps].worth()) for eps in sorted(grid)]
+        yield printed("Fig. 18", f"Gini at eps = {eps:g}", published, 100.0 * gini(grid[eps].share_values()))
+    spread = [deviation(grid[eps].share_values()) for eps in sorted(grid)]
     falls = all(b <= a + 1e-12 for a, b in itertools.pairwise(spread))
     text = f"{spread[0]:.2f} to {spread[-1]:.2f}"
     yield Claim("Fig. 18", "sigma falls with eps", "falls", text, "same" if falls else "differs")
@@ -121,7 +121,7 @@ def _taxes() -> Iterator[Claim]:
     yield printed("section 7", "sigma of VCG taxes, mean", "6", spread)
     many = f"the printed program has many solutions, and sigma depends on which one is taken: {PAGE}"
     for eps, published in ((0.0, "0.51"), (0.025, "0.26"), (0.2, "0.026")):
-        low, high = least(grid.at(eps), BELIEFS, HOUSEHOLDS, 0.0)
+        low, high = least(grid.with_fairness(eps), BELIEFS, HOUSEHOLDS, 0.0)
         ours = deviation([high] * LIKELY + [low] * (HOUSEHOLDS - LIKELY))
         text = f"{ours:.3f}"
         yield Claim(

@@ -79,14 +79,14 @@ class _Bracket:
     def narrow(self, points: list[_Point]) -> None:
         if self.near is None:
             self.near = points[CANDIDATES // 2]
-            self.direction = self._side(self.near)
+            self.direction = self._excess_demand_sign(self.near)
             if self.direction == 0.0 or (self.at_most and self.direction < 0.0):
                 self.direction, self.far, self.done = 0.0, self.near, True
                 return
         for point in sorted(points, key=lambda point: abs(point.position)):
             if self.direction * point.position <= abs(self.near.position):
                 continue
-            if self._side(point) != self.direction:
+            if self._excess_demand_sign(point) != self.direction:
                 self.far = point
                 break
             self.near = point
@@ -118,7 +118,7 @@ class _Bracket:
             return 0.0, own
         return near.position + fraction * (far.position - near.position), own
 
-    def _side(self, point: _Point) -> float:
+    def _excess_demand_sign(self, point: _Point) -> float:
         """Return the sign of the excess demand at a candidate price: 1, -1, or 0 if it is within rounding
         error.
 
@@ -188,11 +188,11 @@ class RootSearch:
         roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
         return np.array(roots), np.array(replies)
 
-    def used(self) -> Vector:
+    def used_capacities(self) -> Vector:
         """Return how much of each capacity the agents use: all of it, unless the price is 0."""
         return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
-    def uncertainty(self) -> float:
+    def allocation_uncertainty(self) -> float:
         """Return the width of the range in which this agent's final allocation may still lie.
 
         This is the largest difference, over all goods, between its allocations at the two ends of the search

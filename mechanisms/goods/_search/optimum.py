@@ -34,7 +34,7 @@ class SearchedGoods(GoodsProblem):
     def optimum(self) -> Optimum:
         """Compute the optimum by running the price search centrally, which breaks ties as the agents do.
 
-        If the problem is infeasible, the result is the point at which the search stalls. ``violation``
+        If the problem is infeasible, the result is the point at which the search stalls. ``optimality_violation``
         rejects that point.
         """
         search = RootSearch(self._rules, self._scales)
@@ -48,7 +48,7 @@ class SearchedGoods(GoodsProblem):
             return Optimum(common, own, self.welfare(common), np.empty(0))
         return Optimum(own, common, self.welfare(own), root)
 
-    def violation(self, results: Mapping[str, StoredAllocationResult]) -> float:
+    def optimality_violation(self, results: Mapping[str, StoredAllocationResult]) -> float:
         """Return the largest relative violation of the optimality conditions, without using the search.
 
         Marginal values must equal prices except at a bound. Private goods must have one price and add up to
@@ -57,7 +57,7 @@ class SearchedGoods(GoodsProblem):
         x = np.array([results[i]["allocation"] for i in self.utilities])
         p = np.array([results[i]["price"] for i in self.utilities])
         amount = np.maximum(np.abs(x).max(axis=0), self._scales.amount)
-        price = np.maximum(np.abs(p).max(axis=0), self._scales.least_price)
+        price = np.maximum(np.abs(p).max(axis=0), self._scales.price_error_floor)
         errors = []
         for utility, share, paid in zip(self.utilities.values(), x, p, strict=True):
             low, high = bounds_of(utility)
@@ -74,4 +74,4 @@ class SearchedGoods(GoodsProblem):
         return float(np.abs(errors).max())
 
     def _replies(self, candidates: Matrix) -> list[Matrix]:
-        return self._all(lambda _, u: reply(u, u.gradient if self._public else u.demand, candidates))
+        return self._evaluate_each_agent(lambda _, u: reply(u, u.gradient if self._public else u.demand, candidates))

@@ -63,11 +63,11 @@ class _Searcher:
             root, response = search.estimate()
             amount, price = (root, response) if seat.public else (response, root)
             self.outcome = Outcome(amount, price, float((price * (amount - seat.share)).sum()))
-            self.residual = search.uncertainty()
+            self.residual = search.allocation_uncertainty()
         if search.stalled:
             return search.stalled
         found = self.outcome
-        demand = seat.equilibrium_demand(found.allocation, found.price, search.used())
+        demand = seat.equilibrium_demand(found.allocation, found.price, search.used_capacities())
         following = contract.opening()
         following[0] = demand
         # Every demand reaches every agent within `diameter` rounds. One more round delivers the final

@@ -73,7 +73,7 @@ def lines(evidence: RecordedRun) -> Iterator[Check]:
     """Yield the result of each check of a run that used the price search, the fastest check first."""
     run = _SearchedRun(evidence)
     yield _accounts.recompute(evidence, run.contracts, run.messages, run.scales)
-    for check in (run.nash, run.feasibility, run.balance, run.rationality, run.efficiency, run.deviation):
+    for check in (run.check_equilibrium, run.check_feasibility, run.check_budget_balance, run.check_individual_rationality, run.check_efficiency, run.check_deviations):
         yield check()
     yield _no_contraction(str(run.scales.search))
 
@@ -98,14 +98,14 @@ class _SearchedRun:
         self.environment = SearchedGoods(self.rules, self.utilities, self.scales)
         self.optimum = optimum = self.environment.optimum()
         self.amount = np.abs([self.scales.amount, *optimum.allocation.values()]).max(axis=0)
-        price = np.abs([self.scales.least_price, *optimum.prices.values()]).max(axis=0)
+        price = np.abs([self.scales.price_error_floor, *optimum.prices.values()]).max(axis=0)
         self.money = float((price * self.amount).sum())
 
     def payoff(self, agent: str) -> float:
         return self.utilities[agent].value(self.allocation[agent]) - self.taxes[agent]
 
-    def nash(self) -> Check:
-        worst, flaw = self.environment.violation(self.results), None
+    def check_equilibrium(self) -> Check:
+        worst, flaw = self.environment.optimality_violation(self.results), None
         for i, seat in self.seats.items():
             message = self.messages[i]
             error = float(np.abs((message - seat.message(message[0], self.views[i])) / self.amount).max())
@@ -125,7 +125,7 @@ class _SearchedRun:
         reason = "largest relative error in relayed demands, marginal values, prices and totals"
         return measured(checks.NASH, worst, self.limit, reason, flaw)
 
-    def feasibility(self) -> Check:
+    def check_feasibility(self) -> Check:
         x = np.array([self.allocation[i] for i in self.utilities])
         if self.first.public:
             errors, reason = np.ptp(x, axis=0), "spread of the level among agents"
@@ -137,12 +137,12 @@ class _SearchedRun:
         worst = float((errors / self.amount).max())
         return measured(checks.FEASIBILITY, worst, self.limit, f"{reason}, relative to the largest share")
 
-    def balance(self) -> Check:
+    def check_budget_balance(self) -> Check:
         total = math.fsum(self.taxes.values())
         reason = f"|sum of taxes| ({total:.2e}) relative to the cost of the largest share"
         return measured(checks.TAXES, relative(total, self.money), self.limit, reason)
 
-    def rationality(self) -> Check:
+    def check_individual_rationality(self) -> Check:
         losses = []
         for i, utility in self.utilities.items():
             share = self.first.share
@@ -159,7 +159,7 @@ class _SearchedRun:
             reason += f"; not guaranteed for {excluded} agents whose bounds exclude that share"
         return measured(checks.RATIONALITY, worst, self.limit, reason)
 
-    def efficiency(self) -> Check:
+    def check_efficiency(self) -> Check:
         """Check that the reported allocation is optimal. Optimal shares need not be unique, so the comparison
         with cvxpy's solution uses total welfare instead of shares.
         """
@@ -172,7 +172,7 @@ class _SearchedRun:
                 capacities = np.array(self.rules["capacities"], dtype=np.float64)
                 best = planner.private_goods(self.game.private, capacities, at_most="at_most" in self.rules)
         except (planner.NotExpressible, planner.NotSolved) as error:
-            worst = max(worst, self.environment.violation(self.results))
+            worst = max(worst, self.environment.optimality_violation(self.results))
             reason += f", or error in the optimality conditions; no convex program: {error}"
         else:
             shortfall = self.environment.welfare(best) - self.environment.welfare(self.allocation)
@@ -180,7 +180,7 @@ class _SearchedRun:
             reason += f", or relative shortfall of welfare against cvxpy and Clarabel ({shortfall:.1e})"
         return measured(checks.EFFICIENCY, worst, self.limit, reason)
 
-    def deviation(self) -> Check:
+    def check_deviations(self) -> Check:
         gains, tried, stride = [], 0, math.ceil(len(self.seats) / _SEARCHED)
         for k, (i, contract) in enumerate(responding_contracts(self.seats, self.results).items()):
             best = best_deviation(

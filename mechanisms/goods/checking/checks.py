@@ -62,7 +62,7 @@ def _lines(evidence: RecordedRun) -> Iterator[Check]:
         if search_reason(goods_rules(evidence.rules), evidence.loaded.utilities.values()):
             yield from _searched.lines(evidence)
         else:
-            yield from _Case(evidence).lines()
+            yield from _Case(evidence).run_checks()
     except UtilityError as error:
         raise UserError(f"{evidence.loaded.path}: utilities: {error}") from None
 
@@ -89,14 +89,14 @@ class _Case:
         except UtilityError as error:
             raise UserError(f"{evidence.loaded.path}: utilities: there is no optimum: {error}") from None
         self.scales = foresee(self.rules, evidence.loaded.utilities.values())
-        completed = self.scales.complete(self.rules)
+        completed = self.scales.fill_stopping_scale(self.rules)
         largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
         self.largest, self.promised = _accuracy(completed, len(self.agents), largest)
         self.scale = scale_of(completed, len(self.agents))
         self.asked = float(self.rules["stopping"]["tolerance"])
         self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
-    def lines(self) -> Iterator[Check]:
+    def run_checks(self) -> Iterator[Check]:
         # The check recomputes outcomes from the final messages, but an asynchronous agent may have computed
         # its outcome from older ones. Widen the tolerance to cover the difference between the older and the
         # final messages.
@@ -104,18 +104,18 @@ class _Case:
         yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
         yield contraction(self.evidence, self.rebuilt, self.messages)
         for check in (
-            self.nash,
-            self.feasibility,
-            self.balance,
-            self.rationality,
-            self.efficiency,
-            self.deviation,
+            self.check_equilibrium,
+            self.check_feasibility,
+            self.check_budget_balance,
+            self.check_individual_rationality,
+            self.check_efficiency,
+            self.check_deviations,
         ):
             yield check()
 
     # -- the optimum ---------------------------------------------------------------------------------
 
-    def efficiency(self) -> Check:
+    def check_efficiency(self) -> Check:
         """Compare the reported shares with the solution of a convex program."""
         loaded = self.evidence.loaded
         try:
@@ -127,9 +127,9 @@ class _Case:
                 best = planner.public_goods(loaded.utilities, self.rules["features"])
                 off = accuracy.public_goods(best[self.agents[0]], self.utilities)
         except planner.NotExpressible as error:
-            return self._without_a_program(str(error))
+            return self._check_optimum_without_cvxpy(str(error))
         except planner.NotSolved as error:
-            return self._without_a_program(f"there is no optimum to compare with: {error}")
+            return self._check_optimum_without_cvxpy(f"there is no optimum to compare with: {error}")
         size = self.largest
         # The comparison with cvxpy adds the solver's error to the tolerance, which could hide a wrong
         # allocation. So also compare with vicinal's exact optimum at the original tolerance.
@@ -149,7 +149,7 @@ class _Case:
             f"welfare {short:.1e} below the optimum",
         )
 
-    def _without_a_program(self, why: str) -> Check:
+    def _check_optimum_without_cvxpy(self, why: str) -> Check:
         """Check that the allocation is optimal when cvxpy gives no solution. This fallback never reports a
         pass, because it relies on the same gradient code as the agents.
 
@@ -174,7 +174,7 @@ class _Case:
 
     # -- the game ------------------------------------------------------------------------------------
 
-    def nash(self) -> Check:
+    def check_equilibrium(self) -> Check:
         """Compare the agents' final messages with the closed-form equilibrium."""
         rebuilt = self.rebuilt
         if self.rules.get("bounded"):
@@ -193,12 +193,12 @@ class _Case:
             f"the limit follows from the agents' residual threshold {rebuilt.threshold:.2e}",
         )
 
-    def deviation(self) -> Check:
+    def check_deviations(self) -> Check:
         """Compare each agent's payoff with the best it could get while the other messages stay fixed."""
         every = len(self.agents)
         searched = {self.agents[k * every // min(every, SEARCHED)] for k in range(min(every, SEARCHED))}
         worst, tried, flaw = -math.inf, 0, None
-        words, tolerance = "", self._gain()
+        words, tolerance = "", self._allowed_gain()
         for k, i in enumerate(self.agents):
             contract = self.rebuilt.contracts[i]
             view = self.rebuilt.view(i, self.messages)
@@ -211,7 +211,7 @@ class _Case:
                 [k, every],
                 search=i in searched,
                 amount=self.scale,
-                money=self.scales.least_payment,
+                money=self.scales.tax_error_floor,
             )
             has = self.utilities[i].value(self.allocation[i]) - self.taxes[i]
             tried += best.tried
@@ -231,11 +231,11 @@ class _Case:
             tolerance,
             f"largest gain relative to the terms of the payoff: {words}; best responses in closed form and "
             f"{tried:,} messages searched, sizes {SIZES[0]:g} to {SIZES[-1]:g}, for {whom}; "
-            f"{self._why_gain()}",
+            f"{self._explain_allowed_gain()}",
             flaw,
         )
 
-    def _gain(self) -> float:
+    def _allowed_gain(self) -> float:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
         # Agents stop at a small distance r from their best responses, so a deviation can still gain up to
@@ -247,9 +247,9 @@ class _Case:
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
         steep = max(float(u.curvature[1].max()) for u in self.utilities.values()) + stiffness
         numbers = max(message.size for message in self.messages.values())
-        return GAIN + 0.5 * steep * numbers * self.rebuilt.threshold**2 / self.scales.least_payment
+        return GAIN + 0.5 * steep * numbers * self.rebuilt.threshold**2 / self.scales.tax_error_floor
 
-    def _why_gain(self) -> str:
+    def _explain_allowed_gain(self) -> str:
         if self.evidence.free:
             return "the limit allows for final messages from different ticks in asynchronous mode"
         if self.rules.get("bounded"):
@@ -258,7 +258,7 @@ class _Case:
 
     # -- money and goods -----------------------------------------------------------------------------
 
-    def feasibility(self) -> Check:
+    def check_feasibility(self) -> Check:
         """Check that shares add up to the capacities, or that all agents get the same public good."""
         ends = [np.array([self.allocation[i] for i in self.agents])]
         told = "not guaranteed before convergence"
@@ -267,14 +267,14 @@ class _Case:
         elif missing := self.evidence.missing_rounds():
             where = f"at the end; {missing}"
         else:
-            restful, worst = self._restful()
+            restful, worst = self._split_converged_rounds()
             ends += restful
             where = f"at the end and in {len(restful)} recorded rounds in which all had converged"
             told = f"not guaranteed before convergence, when it reached {worst:.2g}"
-        off = max(self._infeasibility(x) for x in ends)
+        off = max(self._relative_infeasibility(x) for x in ends)
         if self.private:
             what = "|sum x - c| relative to the largest capacity"
-            tolerance = self.asked * self.scale * len(self.agents) / self._capacity()
+            tolerance = self.asked * self.scale * len(self.agents) / self._capacity_scale()
         else:
             what = "spread of x among agents, relative to the largest x*"
             tolerance = 2.0 * self.promised
@@ -285,7 +285,7 @@ class _Case:
             f"largest {what}, {where}; {told}; the limit follows from the {self.word}",
         )
 
-    def _restful(self) -> tuple[list[Matrix], float]:
+    def _split_converged_rounds(self) -> tuple[list[Matrix], float]:
         """Separate the recorded rounds in which all agents had converged from the other rounds. The
         feasibility check treats the two groups differently.
 
@@ -297,10 +297,10 @@ class _Case:
         enough = max(self.rebuilt.threshold, rounding(self.rebuilt, self.messages))
         quiet = {int(r) for r, row in zip(rounds, residuals, strict=True) if row.max() <= enough}
         restful = [x for r, x in zip(at, values, strict=True) if int(r) in quiet]
-        others = [self._infeasibility(x) for r, x in zip(at, values, strict=True) if int(r) not in quiet]
+        others = [self._relative_infeasibility(x) for r, x in zip(at, values, strict=True) if int(r) not in quiet]
         return restful, max(others, default=0.0)
 
-    def _infeasibility(self, x: Matrix) -> float:
+    def _relative_infeasibility(self, x: Matrix) -> float:
         """Return the relative difference between the total allocation and the capacities. For a public good,
         return how much the agents' levels differ instead. ``x`` has shape (agents, goods).
         """
@@ -308,15 +308,15 @@ class _Case:
             return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
         capacities = np.array(self.rules["capacities"], dtype=np.float64)
         total = np.array([math.fsum(column) for column in x.T.tolist()])
-        return float(np.abs(total - capacities).max()) / self._capacity()
+        return float(np.abs(total - capacities).max()) / self._capacity_scale()
 
-    def _capacity(self) -> float:
+    def _capacity_scale(self) -> float:
         """Return the largest absolute capacity. If all capacities are 0, return a typical share times the
         number of agents instead.
         """
         return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
 
-    def _ends(self, name: str) -> list[dict[str, float]]:
+    def _final_values(self, name: str) -> list[dict[str, float]]:
         """Return the agents' final values of the quantity ``name``, both as reported in their results and as
         recorded during the run.
 
@@ -330,12 +330,12 @@ class _Case:
                 ends.append(dict(zip(self.agents, values[-1, :, 0].tolist(), strict=True)))
         return ends
 
-    def balance(self) -> Check:
+    def check_budget_balance(self) -> Check:
         """Check that taxes sum to zero, as they must in the Nash equilibrium (strong budget balance)."""
         worst, told = 0.0, 0.0
-        for taxes in self._ends("tax"):
+        for taxes in self._final_values("tax"):
             total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
-            off = abs(total) / max(size, self._paid(), self.scales.least_payment)
+            off = abs(total) / max(size, self._payments_at_optimum(), self.scales.tax_error_floor)
             if off >= worst:
                 worst, told = off, total
         return measured(
@@ -346,14 +346,14 @@ class _Case:
             f"recorded round; taxes balance only at the equilibrium, so the limit is the {self.word}",
         )
 
-    def _paid(self) -> float:
+    def _payments_at_optimum(self) -> float:
         """Return the money that changes hands at the optimum: |price * share|, summed over agents
         and goods.
         """
         prices, x = self.optimum.prices, self.optimum.allocation
         return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
 
-    def rationality(self) -> Check:
+    def check_individual_rationality(self) -> Check:
         """Check individual rationality: no agent is worse off than with its outside option.
 
         That option is a free equal share of the private goods, or no public good.
@@ -367,7 +367,7 @@ class _Case:
         able = [i for i in self.agents if _accounts.allows(self.utilities[i], share)]
         if not able:
             return inapplicable(RATIONALITY, _accounts.NO_OUTSIDE_OPTION)
-        recorded = self._ends("tax")
+        recorded = self._final_values("tax")
         shares: list[dict[str, Vector]] = [self.allocation]
         if len(recorded) > 1:
             _, values = self.evidence.complete("allocation")
@@ -377,7 +377,7 @@ class _Case:
                 alone = self.utilities[i].value(share)
                 has = self.utilities[i].value(x[i]) - taxes[i]
                 size = max(
-                    self.scales.least_payment,
+                    self.scales.tax_error_floor,
                     abs(alone),
                     abs(has),
                     float(np.abs(self.optimum.prices[i] * x[i]).sum()),

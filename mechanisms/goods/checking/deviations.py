@@ -70,7 +70,7 @@ class Search:
         outcome, utility = self.contract.outcome(message, self.view), self.contract.utility
         if isinstance(utility, BoundedUtility):
             beyond = np.maximum(utility.low - outcome.allocation, outcome.allocation - utility.high)
-            if beyond.max() > 1e-12 * self.size(message):
+            if beyond.max() > 1e-12 * self.deviation_scale(message):
                 return -math.inf
         try:
             value = utility.value(outcome.allocation)
@@ -78,20 +78,20 @@ class Search:
             return -math.inf
         return value - outcome.tax
 
-    def size(self, message: Matrix) -> float:
+    def deviation_scale(self, message: Matrix) -> float:
         """Return the base step size of the search for a deviation. It is the message's largest absolute entry
         or an agent's typical share, whichever is larger.
         """
         return max(self.amount, float(np.abs(message).max()))
 
-    def candidates(
+    def candidate_messages(
         self, message: Matrix, others: Sequence[Matrix], sizes: Sequence[float] = (1e-2, 1.0)
     ) -> Iterator[tuple[str, Matrix]]:
         """Yield messages that the agent could send instead of its own, as (description, message) pairs.
 
         ``sizes`` are the relative changes to try on the entries other than the agent's demand.
         """
-        size = self.size(message)
+        size = self.deviation_scale(message)
         yield "a message of zeros", np.zeros(message.shape)
         for other in others:
             yield "the message of a neighbour", other
@@ -101,7 +101,7 @@ class Search:
                 only = message.copy()
                 only[row] *= factor
                 yield f"row {row} times {factor:g}", only
-        for cell in self._cells(message):
+        for cell in self._entries_to_vary(message):
             for part in sizes if cell[0] else SIZES:
                 for by in (part * size, -part * size):
                     moved = message.copy()
@@ -113,7 +113,7 @@ class Search:
                 step[self.rng.random(len(step)) < 0.5] = 0.0
             yield "all numbers moved at random", message + step
 
-    def climb(self, message: Matrix, sweeps: int = SWEEPS) -> tuple[float, Matrix]:
+    def improve_by_line_searches(self, message: Matrix, sweeps: int = SWEEPS) -> tuple[float, Matrix]:
         """Improve a message's payoff by line searches along each coordinate, the gradient and random
         directions.
 
@@ -123,22 +123,22 @@ class Search:
         best, at = self.payoff(message), message
         for _ in range(sweeps):
             before, slope = best, np.zeros(message.shape)
-            for cell in self._cells(message):
+            for cell in self._entries_to_vary(message):
                 direction = np.zeros(message.shape)
                 direction[cell] = 1.0
-                best, at, slope[cell] = self._along(direction, best, at)
+                best, at, slope[cell] = self._line_search(direction, best, at)
             for direction in (slope, *self.rng.normal(size=(4, *message.shape))):
                 if (length := float(np.linalg.norm(direction))) > 0.0 and math.isfinite(length):
-                    best, at, _ = self._along(direction / length, best, at)
+                    best, at, _ = self._line_search(direction / length, best, at)
             if not best > before:
                 break
         return best, at
 
-    def _along(self, direction: Matrix, best: float, at: Matrix) -> tuple[float, Matrix, float]:
+    def _line_search(self, direction: Matrix, best: float, at: Matrix) -> tuple[float, Matrix, float]:
         """Search along ``direction`` by fitting a parabola to the payoff. Return the best payoff found,
         the message that achieves it, and the payoff's slope at the starting message ``at``.
         """
-        step = 1e-2 * self.size(at)
+        step = 1e-2 * self.deviation_scale(at)
         up, down = self.payoff(at + step * direction), self.payoff(at - step * direction)
         slope, bend = (up - down) / (2.0 * step), (up - 2.0 * best + down) / step**2
         tried = [(up, at + step * direction), (down, at - step * direction)]
@@ -150,7 +150,7 @@ class Search:
                 best, at = payoff, message
         return best, at, slope if math.isfinite(slope) else 0.0
 
-    def _cells(self, message: Matrix) -> list[tuple[int, int]]:
+    def _entries_to_vary(self, message: Matrix) -> list[tuple[int, int]]:
         """Return the indices of the message entries to vary: the demand for every good, and at most ``CELLS``
         other entries.
         """
@@ -161,7 +161,7 @@ class Search:
             more = [more[k] for k in sorted(self.rng.choice(len(more), CELLS, replace=False).tolist())]
         return cells[:goods] + more
 
-    def best(self, start: Matrix, how: str, tried: Iterable[tuple[str, Matrix]]) -> tuple[float, str]:
+    def find_highest_payoff(self, start: Matrix, how: str, tried: Iterable[tuple[str, Matrix]]) -> tuple[float, str]:
         """Evaluate all candidate messages and refine the best one by hill climbing. Return the highest payoff
         and a description of the message that achieves it.
         """
@@ -170,7 +170,7 @@ class Search:
             payoff = self.payoff(candidate)
             if not payoff <= best:
                 best, how, at = payoff, words, candidate
-        climbed, top = self.climb(at)
+        climbed, top = self.improve_by_line_searches(at)
         if climbed <= best:
             return best, how
         off = np.abs(top - start)
@@ -205,7 +205,7 @@ def best_deviation(
     how = "its best response"
     if search:
         same = [other for other in others if other.shape == message.shape]
-        payoff, how = looking.best(reply, how, looking.candidates(message, same))
+        payoff, how = looking.find_highest_payoff(reply, how, looking.candidate_messages(message, same))
     else:
         payoff = looking.payoff(reply)
     return BestDeviation(payoff, scale_of(contract, contract.outcome(reply, view), money), how, looking.tried)

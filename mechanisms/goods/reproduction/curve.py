@@ -51,7 +51,7 @@ class Curve:
     price: NDArray[np.float64]
 
     @property
-    def relative(self) -> float | None:
+    def final_relative_distance(self) -> float | None:
         """The relative distance of the messages from the equilibrium at the moment when the run converged
         to its tolerance. None if the run did not converge.
 

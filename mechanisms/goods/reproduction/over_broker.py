@@ -100,13 +100,13 @@ def curve_of(recorded: record.Record, case: GoodsCase, loaded: LoadedScenario) -
     if any(len(values) != 1 for values in agreed.values()):
         raise RunFailed(f"{case.name}: expected one xi and one delta at all agents, got {agreed}")
     (xi,), (delta,) = agreed["xi"], agreed["delta"]
-    yardstick = ReferenceEquilibrium.of(loaded, xi, delta)
+    yardstick = ReferenceEquilibrium.from_scenario(loaded, xi, delta)
     rounds, messages, _ = recorded.goods(_SAID)
     _, allocation, _ = recorded.goods("allocation")
     _, price, _ = recorded.goods("price")
     if not rounds.size or any(np.isnan(part).any() for part in (messages, allocation, price)):
         raise RunFailed(f"{case.name}: the record is incomplete: {rounds.size} rounds, some with gaps")
-    off = np.array([yardstick.off_message(message[:, :, None]) for message in messages])
+    off = np.array([yardstick.message_distance(message[:, :, None]) for message in messages])
     close = np.flatnonzero(off <= case.tolerance)
     return Curve(
         case=case,
@@ -118,6 +118,6 @@ def curve_of(recorded: record.Record, case: GoodsCase, loaded: LoadedScenario) -
         over="broker",
         rounds=rounds - rounds[0],
         message=off,
-        allocation=np.array([yardstick.off_allocation(x) for x in allocation]),
-        price=np.array([yardstick.off_price(p) for p in price]),
+        allocation=np.array([yardstick.allocation_distance(x) for x in allocation]),
+        price=np.array([yardstick.price_distance(p) for p in price]),
     )

@@ -102,22 +102,22 @@ class Observer:
         if not says[self._agents[0]].kind.startswith("play"):
             return
         if self._yardstick is None:
-            self._begin(says[self._agents[0]])
+            self._compute_reference_equilibrium(says[self._agents[0]])
         else:
             self._complete(says)
         assert self._yardstick is not None
         messages = np.array([says[i].body[0] for i in self._agents])
-        self._off = self._yardstick.off_message(messages)
+        self._off = self._yardstick.message_distance(messages)
         self._first = max(self._first, self._off)
 
-    def _begin(self, say: Say) -> None:
+    def _compute_reference_equilibrium(self, say: Say) -> None:
         """Compute the equilibrium against which the run is measured. The equilibrium depends on the
         damping factor and the price scale. Both are read from the measurements that an agent records in
         the first round of the game.
         """
         facts = say.record or {}
         self.xi, self.delta = facts["xi"], facts["delta"]
-        self._yardstick = ReferenceEquilibrium.of(self._loaded, self.xi, self.delta)
+        self._yardstick = ReferenceEquilibrium.from_scenario(self._loaded, self.xi, self.delta)
 
     def _complete(self, says: Mapping[str, Say]) -> None:
         assert self._yardstick is not None
@@ -132,8 +132,8 @@ class Observer:
                 (
                     self.round,
                     self._off,
-                    self._yardstick.off_allocation(allocation),
-                    self._yardstick.off_price(price),
+                    self._yardstick.allocation_distance(allocation),
+                    self._yardstick.price_distance(price),
                 )
             )
         if self._watch is not None and self.round % WATCH_EVERY == 0:
@@ -184,7 +184,7 @@ class ReferenceEquilibrium:
     price: Array
 
     @classmethod
-    def of(cls, loaded: LoadedScenario, xi: float, delta: float) -> ReferenceEquilibrium:
+    def from_scenario(cls, loaded: LoadedScenario, xi: float, delta: float) -> ReferenceEquilibrium:
         """Compute a scenario's equilibrium from its optimal allocation. Private goods use equations (4.44)
         and (4.48) of the thesis, and public goods use (4.55) and (4.59).
         """
@@ -203,15 +203,15 @@ class ReferenceEquilibrium:
         message = np.array([equilibrium_message(routes[i], demands, xi) for i in loaded.agents])
         return cls(message, allocation, price)
 
-    def off_message(self, messages: Array) -> float:
+    def message_distance(self, messages: Array) -> float:
         """Return the 2-norm distance of all agents' messages from their messages at the Nash equilibrium."""
         return float(np.linalg.norm((messages - self.message).ravel()))
 
-    def off_allocation(self, allocation: Array) -> float:
+    def allocation_distance(self, allocation: Array) -> float:
         """Return the 2-norm distance of all agents' allocations from the optimal ones."""
         return float(np.linalg.norm((allocation - self.allocation).ravel()))
 
-    def off_price(self, price: Array) -> float:
+    def price_distance(self, price: Array) -> float:
         """Return the 2-norm distance of all agents' prices from the equilibrium prices. For a public good,
         each agent has its own equilibrium price.
         """

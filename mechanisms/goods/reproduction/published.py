@@ -20,7 +20,7 @@ class PublishedNumber:
     text: str
     format: str
 
-    def shows(self, value: float) -> bool:
+    def matches_when_rounded(self, value: float) -> bool:
         """Return whether a value rounds to the printed number."""
         return format(value, self.format) == self.text
 
@@ -34,7 +34,7 @@ TABLE_ONE: dict[tuple[Mechanism, Graph], tuple[PublishedNumber, PublishedNumber]
 }
 
 # The thesis states roughly how close to the equilibrium the messages are when a run reaches its tolerance.
-# These are the stated relative distances (see ``Curve.relative``), as exponents of ten.
+# These are the stated relative distances (see ``Curve.final_relative_distance``), as exponents of ten.
 RELATIVE: dict[Mechanism, int] = {"private-goods": -9, "public-goods": -8}
 
 # The median number of rounds that a run needs to reach its tolerance, over the seeds 0 to 4.

@@ -98,7 +98,7 @@ def _cell(
     if not values:
         return Line("Table 1", what, printed.text, "-", "open", "not recorded")
     texts = {seed: format(value, printed.format) for seed, value in values.items()}
-    if all(printed.shows(value) for value in values.values()):
+    if all(printed.matches_when_rounded(value) for value in values.values()):
         note = f"all {len(values)} random graphs; the thesis' graph is unknown" if graph == "er" else ""
         return Line("Table 1", what, printed.text, printed.text, "same", note)
     if graph == "tree":
@@ -107,7 +107,7 @@ def _cell(
     ours = f"{format(min(drawn), printed.format)} to {format(max(drawn), printed.format)}" if drawn else "-"
     if WITNESS in values:
         ours += f"; {texts[WITNESS]}"
-        if printed.shows(values[WITNESS]):
+        if printed.matches_when_rounded(values[WITNESS]):
             note = f"{len(drawn)} sampled graphs; seed {WITNESS} gives the printed number; "
             note += "the thesis' graph is unknown"
             return Line("Table 1", what, printed.text, ours, "same", note)
@@ -237,12 +237,12 @@ def relative(curves: Curves, mechanism: Mechanism) -> Line:
     """
     power = published.RELATIVE[mechanism]
     ours = [
-        curve.relative
+        curve.final_relative_distance
         for case, curve in curves.items()
         if case.mechanism == mechanism
         and case.parameters == "proof"
         and case.dynamics in OF_THE_THESIS
-        and curve.relative is not None
+        and curve.final_relative_distance is not None
     ]
     claim = f"relative distance at {'1e-3' if mechanism == 'private-goods' else '1e-5'}"
     expected = f"order 1e{power}"

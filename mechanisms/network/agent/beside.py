@@ -29,12 +29,12 @@ def beside(
     both = (_Half(one), _Half(other))
     while any(half.say is not None for half in both):
         to = {
-            j: tuple(half.to(j) for half in both)
+            j: tuple(half.message_for(j) for half in both)
             for j in sorted({j for half in both if half.say is not None for j in half.say.to})
         }
         heard = yield Say(to=to, kind=kind, accepts=nothing, accepts_told=_accepts(both))
         for k, half in enumerate(both):
-            half.hear(
+            half.deliver(
                 Heard(heard.messages, {j: told[k] for j, told in heard.direct.items() if told[k] is not None})
             )
     return both[0].result, both[1].result
@@ -49,20 +49,20 @@ class _Half:
         self._exchange = exchange
         self.say: Say | None = None
         self.result: Any = None
-        self._go(None)
+        self._advance(None)
 
-    def _go(self, heard: Heard | None) -> None:
+    def _advance(self, heard: Heard | None) -> None:
         try:
             self.say = self._exchange.send(heard)  # type: ignore[arg-type]
         except StopIteration as stop:
             self.say, self.result = None, stop.value
 
-    def hear(self, heard: Heard) -> None:
+    def deliver(self, heard: Heard) -> None:
         """Deliver a round's messages to the wrapped protocol, unless it has finished."""
         if self.say is not None:
-            self._go(heard)
+            self._advance(heard)
 
-    def to(self, neighbour: AgentId) -> object:
+    def message_for(self, neighbour: AgentId) -> object:
         """Return the wrapped protocol's message for one neighbour, or None if there is no message."""
         return None if self.say is None else self.say.to.get(neighbour)
 

@@ -61,7 +61,7 @@ def plant(
 
     def accepts(told: object, src: AgentId) -> bool:
         return type(told) is tuple and all(
-            type(name) is str and name in channels and channels[name].carries(src) for name in told
+            type(name) is str and name in channels and channels[name].is_carried_by(src) for name in told
         )
 
     to = {j: names for j in listeners if (names := tuple(n for n, (_, p) in towards.items() if p == j))}

@@ -183,7 +183,7 @@ def exchange(
         flooded: FloodResult = yield from flood(
             part.agent, part.out_neighbours, own.channels, quotes, widths, wires.reach, kind
         )
-        return me.read(_whole(flooded))
+        return me.preprocess_tables(_whole(flooded))
     contract = own.contract
     # Multicast needs each agent's demand and prices, not just sums; see docs/networks-multicast.md.
     assert not isinstance(contract, MulticastContract)

@@ -149,7 +149,7 @@ def network(
     by_proof = stopping["rule"] == "proof"
     rule = dynamics_of(rules)
     corners = rules.get("corners", False)
-    fallen = _FALLEN_IN_FALLBACK if corners and rule.fast else FALLEN
+    fallen = _FALLEN_IN_FALLBACK if corners and rule.is_fast_rule else FALLEN
     scales: tuple[float, ...] = ()
     if resume is None:
         own = own_of(part)
@@ -182,7 +182,7 @@ def network(
         residual, quiet, settled, least_gap, since = counts
         fallback.restore(turned)
         if fallback.calm:
-            me.follow(rule.calm)
+            me.switch_rule(rule.fallback_settings)
         me.restore(prices)
     agents, diameter, limit = len(routes.agents), routes.diameter, stopping.get("max_rounds")
     depth, measures = wires.depth, wires.pack()
@@ -225,10 +225,10 @@ def network(
             before.proved if before is not None else 0.0,
         )
         if corners:
-            values += (-(rounding_factor * last.claim.rounding if last is not None else 0.0),)
+            values += (-(rounding_factor * last.claim.rounding_bound if last is not None else 0.0),)
         if rule.rule == "newton":
-            numbers, summaries = yield from agreement(values, me.summaries(tables), diameter, me.accepts)
-            me.learn(summaries)
+            numbers, summaries = yield from agreement(values, me.newton_summaries(tables), diameter, me.accepts_summary)
+            me.process_summaries(summaries)
         else:
             numbers = yield from minimum(values, diameter)
         least, part_of_gap, size, all_satisfied = numbers[:4]
@@ -240,7 +240,7 @@ def network(
             # allocation, which is unknown, so use the largest current one. The current one may be too high by
             # a factor of 1 + tolerance, so divide it by that factor.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
-            accurate = float(last.claim.holds(gap, error) if by_proof else settled)
+            accurate = float(last.claim.proves_accuracy(gap, error) if by_proof else settled)
             if corners:
                 # A duality gap as small as its rounding error is a poor guide, because rounding in the
                 # largest utility can hide another agent's real error. In that case, stop according to how
@@ -251,18 +251,18 @@ def network(
                 stationary = residual <= NOISE and min(quiet, since) >= QUIET_MOVES
                 exhausted = rounded and (quiet >= SETTLED or stationary)
             else:
-                exhausted = gap <= BARE * agents * last.claim.rounding and since >= SETTLED
+                exhausted = gap <= BARE * agents * last.claim.rounding_bound and since >= SETTLED
             if not accurate and exhausted and by_proof and limit is None:
                 accurate = UNPROVABLE
             last = judged(last, gap, accurate if last.unsettled <= UNSETTLED else 0.0)
-            counted = moves if fallback.calm or rounded or not rule.fast else 0
+            counted = moves if fallback.calm or rounded or not rule.is_fast_rule else 0
             least_gap, since = (gap, 0) if gap < fallen * least_gap else (least_gap, since + counted)
         share = own.contract.share(tables, factor)
         in_use = min(in_use, share.allocation)
         use(2 * step + 1, in_use)
         step += 1
         unsettled = own.contract.unsettled(tables, factor)
-        ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
+        ended = CompletedStep(share, me.demand, quotes, factor, *me.gap_contribution(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
             # Agents learn whether an iteration's outcome is accurate only in a later iteration. So return an
             # earlier outcome whose accuracy has been checked, if there is one.
@@ -312,8 +312,8 @@ def network(
             more = yield from exchange(part, own, me, wires, me.announce(guess), "prices", own.widths)
             residual = me.update(more)
             quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
-        if rule.fast and not rounded and fallback.learn(gap, moves):
-            me.follow(rule.calm if fallback.calm else rule)
+        if rule.is_fast_rule and not rounded and fallback.observe_gap(gap, moves):
+            me.switch_rule(rule.fallback_settings if fallback.calm else rule)
             # Restart the detection of stalled runs when the price rule changes. The new rule starts from the
             # current prices. Its progress must not be measured against a small duality gap that the old rule
             # reached by chance.
@@ -344,5 +344,5 @@ def settlement(me: Taker, final: CompletedStep) -> dict[str, Quote]:
     A deviating agent may change its prices and its guess, but not its demand, which determines allocations.
     """
     rule = me.contract.settled(final.quotes, final.share.allocation, final.factor)
-    said = me.settle(rule)
+    said = me.settlement_quotes(rule)
     return {name: (quote[0], *said[name][1:]) for name, quote in rule.items()}

@@ -40,7 +40,7 @@ class Channel:
     members: tuple[AgentId, ...]
     relays: tuple[AgentId, ...] = ()
 
-    def carries(self, agent: AgentId) -> bool:
+    def is_carried_by(self, agent: AgentId) -> bool:
         """Return whether the agent may read and forward messages about this link, constraint or
         public good.
         """
@@ -65,7 +65,7 @@ class FloodResult:
     towards: Mapping[str, tuple[int, AgentId]]
 
     @property
-    def deepest(self) -> int:
+    def last_round_with_news(self) -> int:
         """The last round of the flood in which this agent received new data."""
         return max(self.rounds.values(), default=0)
 
@@ -97,7 +97,7 @@ def flood(
         rounds: the number of rounds, the same at every agent.
         kind: the message kind.
     """
-    shared = {j: [c.name for c in channels.values() if c.carries(j)] for j in listeners}
+    shared = {j: [c.name for c in channels.values() if c.is_carried_by(j)] for j in listeners}
     held: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
     for name, quote in quotes.items():
         held[name][me] = quote

@@ -32,7 +32,7 @@ class SummedTable(Mapping[str, "Quote"]):
         self._terms, self._table, self._changes, self.parts = terms, table, changes, parts
 
     @classmethod
-    def of(cls, terms: Terms, table: Table) -> Table:
+    def wrap(cls, terms: Terms, table: Table) -> Table:
         """Wrap ``table`` in a ``SummedTable`` that caches its totals. Return ``table`` itself if a total
         is not finite.
         """
@@ -46,7 +46,7 @@ class SummedTable(Mapping[str, "Quote"]):
             parts.append(tuple(-value for value in negated))
         return cls(terms, table, {}, parts)
 
-    def replaced(self, agent: AgentId, quote: Quote) -> SummedTable:
+    def with_replaced_quote(self, agent: AgentId, quote: Quote) -> SummedTable:
         """Return a copy of this table with the demand and prices of ``agent`` replaced by ``quote``."""
         before, after = self._terms(agent, self[agent]), self._terms(agent, quote)
         parts = [(*part, -old, new) for part, old, new in zip(self.parts, before, after, strict=True)]
@@ -64,4 +64,4 @@ class SummedTable(Mapping[str, "Quote"]):
 
 def with_quote(table: Table, agent: AgentId, quote: Quote) -> Table:
     """Return a copy of ``table`` with the demand and prices of ``agent`` replaced by ``quote``."""
-    return table.replaced(agent, quote) if isinstance(table, SummedTable) else {**table, agent: quote}
+    return table.with_replaced_quote(agent, quote) if isinstance(table, SummedTable) else {**table, agent: quote}

@@ -185,7 +185,7 @@ class LinearContract(ScaledContract):
         group's mean demand.
         """
         if self.group is not None:
-            y = self.group.level({j: quote[Y] for j, quote in self.peers(tables).items()})
+            y = self.group.mean_demand({j: quote[Y] for j, quote in self.peers(tables).items()})
         else:
             y = self.sums(self.channels[0], tables).own[Y]
         theta = 0.5 * self.lowest
@@ -196,11 +196,11 @@ class LinearContract(ScaledContract):
         x = self.allocation(tables, factor)
         terms: list[float] = []
         for name, row in self.rows.items():
-            if not row.charges(self.me):
+            if not row.is_agent_taxed(self.me):
                 continue
             coefficient, (weight, eta) = row.coefficients[self.me], self.weights(row)
             sums = self.sums(name, tables)
-            own, mean = sums.own[P], sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
+            own, mean = sums.own[P], sums.total_of_others(row_sums.PRICE) / (len(row.coefficients) - 1)
             slack = self.slack(row, sums, factor)
             terms += (
                 coefficient * x * mean,
@@ -222,11 +222,11 @@ class LinearContract(ScaledContract):
         quotes: dict[str, tuple[float, ...]] = {}
         for name, row in self.rows.items():
             changed = with_quote(tables[name], self.me, (y, *tables[name][self.me][1:]))
-            if not row.charges(self.me):
+            if not row.is_agent_taxed(self.me):
                 quotes[name] = (y, 0.0)
                 continue
             sums = self.sums(name, {name: changed})
-            mean = sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
+            mean = sums.total_of_others(row_sums.PRICE) / (len(row.coefficients) - 1)
             slack = self.slack(row, sums, factor)
             quotes[name] = (y, max(0.0, mean * (1.0 - 0.5 * self.weights(row)[1] * slack**2)))
         if self.group is not None:
@@ -248,9 +248,9 @@ class LinearContract(ScaledContract):
         if self.corners:
             x = max(x, self.equal_share)  # avoid dividing by a payment of 0 if the allocation is 0
         for name, row in self.rows.items():
-            if row.charges(self.me):
+            if row.is_agent_taxed(self.me):
                 sums = self.sums(name, tables)
-                mean = sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
+                mean = sums.total_of_others(row_sums.PRICE) / (len(row.coefficients) - 1)
                 left.append(math.prod(self.weights(row)) * (mean * self.slack(row, sums, factor)) ** 2)
                 paid.append(abs(row.coefficients[self.me]) * x * mean)
         return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
@@ -285,10 +285,10 @@ class LinearContract(ScaledContract):
         """
         row, sums = self.rows[name], self.sums(name, {name: seen})
         if self.balance == "everywhere":
-            power = [sums.others(k) for k in POWER_SUMS]
+            power = [sums.total_of_others(k) for k in POWER_SUMS]
             weight, eta = self.weights(row)
             return balance.everywhere(len(row.coefficients), power, row.capacity, eta, weight)
-        prices, loads, worth = (sums.others(k) for k in (row_sums.PRICE, row_sums.PAID, row_sums.WORTH))
+        prices, loads, worth = (sums.total_of_others(k) for k in (row_sums.PRICE, row_sums.PAID, row_sums.WORTH))
         return balance.at_equilibrium(len(row.coefficients) - 1, prices, loads, worth)
 
     @property

@@ -76,7 +76,7 @@ class LinkConstraint:
         """
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())
 
-    def of_group(self) -> dict[str, tuple[AgentId, ...]]:
+    def users_by_group(self) -> dict[str, tuple[AgentId, ...]]:
         """Return the users of this link, grouped by multicast group.
 
         Groups and users are sorted. This order defines each user's successor on its group's ring.

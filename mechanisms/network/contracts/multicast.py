@@ -89,14 +89,14 @@ class MulticastContract(LinkContract):
         printed: bool = False,
     ) -> None:
         super().__init__(me, valuation, links, strong, eta=eta, xi=xi, zeta=zeta)
-        self.groups = {name: link.of_group() for name, link in self.links.items()}
+        self.groups = {name: link.users_by_group() for name, link in self.links.items()}
         self.printed, self.eta, self.xi, self.zeta = printed, eta, xi, zeta
 
     def limits(self, tables: Tables) -> dict[str, float]:
         """Return, for each of the agent's links, the factor by which all demands can be multiplied without
         exceeding the link's capacity.
         """
-        return {name: limit(link, self._loads(name, tables[name])) for name, link in self.links.items()}
+        return {name: limit(link, self._group_loads(name, tables[name])) for name, link in self.links.items()}
 
     def allocation(self, tables: Tables, factor: float) -> float:
         """Return the agent's allocation: its demand times the network-wide scaling factor."""
@@ -112,12 +112,12 @@ class MulticastContract(LinkContract):
                 continue
             weight, unit = self.price_weight(link.capacity), self.slack_unit(link.capacity)
             table, coefficient = tables[name], link.coefficients[self.me]
-            loads, rest, wbar = self._loads(name, table), *self._sums(name, table)
+            loads, rest, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
             before, after = ring(self.groups[name], link, self.me)
             quote = table[self.me]
             price = table[before][Q2] if before != self.me else wbar
             off = rest + quote[Q1] - wbar
-            kept = factor * loads[self._group(link)] - coefficient * x
+            kept = factor * loads[self._own_group(link)] - coefficient * x
             slack = link.capacity - factor * math.fsum(loads.values())
             terms += (
                 coefficient * x * price,
@@ -129,7 +129,7 @@ class MulticastContract(LinkContract):
             if self.strong:
                 others = len(link.members) - 1
                 rho = math.fsum(q[RHO] for j, q in table.items() if j != self.me) / others
-                terms.append(-rho * self._paid(name, table) / others)
+                terms.append(-rho * self._others_payments(name, table) / others)
         if self.strong:
             terms.append(self.zeta * self.guess_unit * (own[RHO] - factor) ** 2)
         return Share(x, math.fsum(terms))
@@ -147,43 +147,43 @@ class MulticastContract(LinkContract):
                 continue
             unit = self.slack_unit(link.capacity)
             table = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
-            loads, rest, wbar = self._loads(name, table), *self._sums(name, table)
+            loads, rest, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
             before, after = ring(self.groups[name], link, self.me)
             price = table[before][Q2] if before != self.me else wbar
-            kept = factor * (loads[self._group(link)] - link.coefficients[self.me] * y)
+            kept = factor * (loads[self._own_group(link)] - link.coefficients[self.me] * y)
             slack = link.capacity - factor * math.fsum(loads.values())
             q1 = wbar - rest - 0.5 * unit * (self.eta * price * kept + self.xi * wbar * slack)
             quotes[name] = (y, max(0.0, q1), table[after][Q1] if after != self.me else 0.0, factor)
         return quotes
 
-    def _group(self, link: LinkConstraint) -> str:
+    def _own_group(self, link: LinkConstraint) -> str:
         assert link.groups is not None
         return link.groups[self.me]
 
-    def _loads(self, name: str, table: Table) -> dict[str, float]:
+    def _group_loads(self, name: str, table: Table) -> dict[str, float]:
         return group_loads(self.links[name], self.groups[name], {j: quote[Y] for j, quote in table.items()})
 
-    def _sums(self, name: str, table: Table) -> tuple[float, float]:
+    def _group_price_sums(self, name: str, table: Table) -> tuple[float, float]:
         """Sum the prices proposed for a link within each multicast group. Return the sum for this agent's
         group, without the agent's own price, and the mean of the other groups' sums.
         """
-        mine, groups = self._group(self.links[name]), self.groups[name]
+        mine, groups = self._own_group(self.links[name]), self.groups[name]
         rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
         others = math.fsum(table[j][Q1] for k, members in groups.items() if k != mine for j in members)
         return rest, others / (len(groups) - 1)
 
-    def _paid(self, name: str, table: Table) -> float:
+    def _others_payments(self, name: str, table: Table) -> float:
         """Return what the link's other users would pay for their demands at their proposed prices. This
         agent's tax refund is computed from that amount.
         """
         link = self.links[name]
         return math.fsum(
-            a * (self._printed_price(name, table, j) if self.printed else table[j][Q1]) * table[j][Y]
+            a * (self._published_price(name, table, j) if self.printed else table[j][Q1]) * table[j][Y]
             for j, a in link.coefficients.items()
             if j != self.me
         )
 
-    def _printed_price(self, name: str, table: Table, payer: AgentId) -> float:
+    def _published_price(self, name: str, table: Table, payer: AgentId) -> float:
         link, groups = self.links[name], self.groups[name]
         assert link.groups is not None
         before, _ = ring(groups, link, payer)

@@ -71,7 +71,7 @@ class RowSums:
         """Return the correctly rounded sum of a term over all agents."""
         return math.fsum(self.parts[term])
 
-    def others(self, term: int) -> float:
+    def total_of_others(self, term: int) -> float:
         """Return the other agents' total of one quantity, such as load or price. The total is rounded only
         once, to avoid cancellation.
         """

@@ -33,7 +33,7 @@ class Group:
                 f"group {self.name}: members {list(self.members)}; expected at least 2 different agents"
             )
 
-    def level(self, demands: Mapping[AgentId, float]) -> float:
+    def mean_demand(self, demands: Mapping[AgentId, float]) -> float:
         """Return the members' mean demand, using a correctly rounded sum."""
         return math.fsum(demands[j] for j in self.members) / len(self.members)
 
@@ -122,7 +122,7 @@ class RowConstraint:
                 f"{self.capacity}"
             )
 
-    def charges(self, agent: AgentId) -> bool:
+    def is_agent_taxed(self, agent: AgentId) -> bool:
         """Return whether the agent is taxed for this constraint. A user is taxed only if the constraint has
         other users, because they set the price that it pays.
         """
@@ -134,7 +134,7 @@ class RowConstraint:
         """
         return math.fsum(weight * amounts[j] for j, weight in self.weights.items())
 
-    def raw(self, amounts: Mapping[AgentId, float]) -> float:
+    def unaveraged_load(self, amounts: Mapping[AgentId, float]) -> float:
         """Return the weighted sum of the agents' individual amounts, without averaging within groups. Price
         updates use this version of the constraint's load.
         """

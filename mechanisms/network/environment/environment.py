@@ -40,7 +40,7 @@ class SharedLinks(Environment):
         """Explain why a link's capacity cannot be split between disconnected components."""
         return "a link is allocated only if all its remaining users are connected"
 
-    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """Return environment settings with one link per good, each used by all agents."""
         return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}
 
@@ -83,7 +83,7 @@ class SharedLinks(Environment):
 
         return float(build(own["valuation"]).value(float(amounts[0])))
 
-    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading and a description of the agent's utility function and links, for display."""
         title = "[environment.valuations]  private utilities, and the links that each agent knows"
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}

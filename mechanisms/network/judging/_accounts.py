@@ -66,7 +66,7 @@ def _recompute(
     assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
-    price = responder(c, Dynamics())._net(tables)
+    price = responder(c, Dynamics())._unit_price(tables)
     # An agent that shares a public good both pays and receives prices, so its net price can be near 0.
     # Measure errors relative to the sum of the prices' magnitudes instead.
     group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()

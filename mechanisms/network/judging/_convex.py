@@ -56,7 +56,7 @@ def network(
                     cp.max(
                         cp.hstack([link.coefficients[j] * unit[j] / link.capacity * x[j] for j in members])
                     )
-                    for members in link.of_group().values()
+                    for members in link.users_by_group().values()
                 )
             constraints.append(load <= 1.0)
         if isinstance(contract, LinearContract):

@@ -42,23 +42,23 @@ class CapacityInUse:
         self._stamps = dict.fromkeys(contracts, (0, -1))
         self.changes, self.fullest, self.over = 0, 0.0, 0
 
-    def protocol(self, part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
+    def monitored_protocol(self, part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
         """Return an agent's protocol, set up to report every change in its usage to this monitor."""
-        return network(part, resume, partial(self._use, part.agent))
+        return network(part, resume, partial(self._record_usage, part.agent))
 
-    def _use(self, agent: AgentId, stamp: int, amount: float) -> None:
+    def _record_usage(self, agent: AgentId, stamp: int, amount: float) -> None:
         living = self._agents()
         epoch = living[agent].epoch if agent in living else 0
         if (epoch, stamp) <= self._stamps[agent]:
             return  # this call was already handled; a crashed agent repeats it during replay
         self._stamps[agent] = (epoch, stamp)
-        self._changed(agent, amount)
+        self._check_changed_usage(agent, amount)
 
-    def leaves(self, agent: AgentId) -> None:
+    def release_share(self, agent: AgentId) -> None:
         """Release the share of an agent that is about to leave permanently."""
-        self._changed(agent, 0.0)
+        self._check_changed_usage(agent, 0.0)
 
-    def _changed(self, agent: AgentId, amount: float) -> None:
+    def _check_changed_usage(self, agent: AgentId, amount: float) -> None:
         self.amounts[agent] = amount
         self.changes += 1
         part = max(checks.used(self._contracts, self.amounts).values())

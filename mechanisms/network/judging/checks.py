@@ -83,7 +83,7 @@ def _capacities(contract: NetworkContract) -> Mapping[str, LinkConstraint | RowC
 
 def _load(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, float]) -> float:
     if isinstance(channel, LinkConstraint) and channel.groups is not None:
-        return math.fsum(group_loads(channel, channel.of_group(), amounts).values())
+        return math.fsum(group_loads(channel, channel.users_by_group(), amounts).values())
     return channel.load(amounts)
 
 

@@ -54,29 +54,29 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
     rule, known = takers[agents[0]].dynamics, FREE
     while True:
         tables = gather({i: takers[i].announce(guess) for i in agents})
-        seen = {i: takers[i].read(tables) for i in agents}
+        seen = {i: takers[i].preprocess_tables(tables) for i in agents}
         least = min(
             (limit for i in agents for limit in takers[i].contract.limits(seen[i]).values()), default=FREE
         )
         factor = takers[agents[0]].contract.factor(least)
         shares = {i: takers[i].contract.share(seen[i], factor) for i in agents}
-        claimed = {i: takers[i].claim(seen[i], least) for i in agents}
+        claimed = {i: takers[i].gap_contribution(seen[i], least) for i in agents}
         claims = {i: claim for i, (claim, _) in claimed.items()}
         gap = len(agents) * max(part for _, part in claimed.values())
-        told = {name: summary for i in agents for name, summary in takers[i].summaries(tables).items()}
+        told = {name: summary for i in agents for name, summary in takers[i].newton_summaries(tables).items()}
         for i in agents:
-            takers[i].learn({name: told[name] for name in sorted(told)})
+            takers[i].process_summaries({name: told[name] for name in sorted(told)})
         residual = max(takers[i].update(seen[i]) for i in agents)
         guess = factor
         for _ in range(moves - 1):
             more = gather({i: takers[i].announce(guess) for i in agents})
             for i in agents:
-                takers[i].update(takers[i].read(more))
+                takers[i].update(takers[i].preprocess_tables(more))
         # Choose the price rule from the previous iteration's duality gap. This matches the distributed
         # protocol, in which agents learn each gap one iteration late.
-        if fallback is not None and fallback.learn(known, moves):
+        if fallback is not None and fallback.observe_gap(known, moves):
             for i in agents:
-                takers[i].follow(rule.calm if fallback.calm else rule)
+                takers[i].switch_rule(rule.fallback_settings if fallback.calm else rule)
         known = gap
         yield Step(tables, factor, shares, gap, claims, residual)
 
@@ -94,10 +94,10 @@ def settle(takers: Mapping[AgentId, Taker], step: Step) -> tuple[Profile, dict[A
     said: dict[AgentId, Quotes] = {}
     for i in agents:
         quotes = {name: step.tables[name][i] for name in takers[i].contract.channels}
-        said[i] = takers[i].settle(takers[i].contract.settled(quotes, shares[i].allocation, step.factor))
+        said[i] = takers[i].settlement_quotes(takers[i].contract.settled(quotes, shares[i].allocation, step.factor))
     tables, found = gather(said), dict["AgentId", Share]()
     for i in agents:
         c = takers[i].contract
-        tax = c.share(takers[i].read(tables), c.closing(step.factor)).tax
+        tax = c.share(takers[i].preprocess_tables(tables), c.closing(step.factor)).tax
         found[i] = Share(shares[i].allocation, tax)
     return tables, found

@@ -79,14 +79,14 @@ class AgentIncentives:
     stake: float
 
     @property
-    def temptation(self) -> float:
+    def relative_deviation_gain(self) -> float:
         """The agent's gain from deviating, relative to the size of its utility or tax. Any gain due to
         incomplete convergence is excluded.
         """
         return max(0.0, self.regret - self.explained) / self.stake
 
     @property
-    def loss(self) -> float:
+    def relative_participation_loss(self) -> float:
         """The agent's loss from participating, relative to the size of its utility or tax. Any loss due to
         incomplete convergence is excluded.
         """
@@ -148,7 +148,7 @@ def explained(contract: NetworkContract, tables: Tables, rest: float, amount: fl
     taking = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
     if isinstance(contract, LinearContract):
         share = contract.share(tables, best_response.factor_of(contract, tables, rest))
-        on = [name for name, row in contract.rows.items() if row.charges(contract.me)]
+        on = [name for name, row in contract.rows.items() if row.is_agent_taxed(contract.me)]
         weak = contract.balance == "weak"
         returned = 0.0 if weak else math.fsum(contract.back(name, tables[name]) for name in on)
         return taking + max(0.0, share.tax + returned - price * share.allocation)
@@ -181,7 +181,7 @@ def unit_price(contract: NetworkContract, tables: Tables) -> float:
                 terms.append(link.coefficients[me] * price)
         case LinearContract():
             for name, row in contract.rows.items():
-                if row.charges(me):
+                if row.is_agent_taxed(me):
                     terms.append(row.coefficients[me] * _mean(tables, name, row.coefficients, me))
             if contract.group is not None:
                 table = tables[contract.group.name]

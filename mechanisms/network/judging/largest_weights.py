@@ -94,8 +94,8 @@ def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
     for _ in range(HALVINGS):
         middle = 0.5 * (low + high)
         low, high = (middle, high) if good(blamed, 10.0**middle) else (low, middle)
-    agent = max(suspects, key=lambda i: max(found[i].temptation, found[i].loss))
-    tempted = found[agent].temptation > NEGLIGIBLE
+    agent = max(suspects, key=lambda i: max(found[i].relative_deviation_gain, found[i].relative_participation_loss))
+    tempted = found[agent].relative_deviation_gain > NEGLIGIBLE
     return Excess(
         agent,
         found[agent].regret if tempted else 0.0,
@@ -129,7 +129,7 @@ def _weighted(contract: NetworkContract, weights: Mapping[str, float]) -> Networ
 
 
 def _good(standing: AgentIncentives) -> bool:
-    return standing.temptation <= NEGLIGIBLE and standing.loss <= NEGLIGIBLE
+    return standing.relative_deviation_gain <= NEGLIGIBLE and standing.relative_participation_loss <= NEGLIGIBLE
 
 
 def _rounded(number: float) -> float:

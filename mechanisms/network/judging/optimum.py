@@ -101,7 +101,7 @@ def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
             entries.append({at[j]: a for j, a in link.coefficients.items()})
         else:
             total = {}
-            for members in link.of_group().values():
+            for members in link.users_by_group().values():
                 total[len(sharing)] = 1.0
                 for j in members:
                     ties[len(entries)] = (name, j)
@@ -125,8 +125,8 @@ def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
     k = len(at)
     if isinstance(first, MulticastContract):
         for name in sorted(links):
-            for _ in links[name].of_group():
-                start[k] = 0.5 * links[name].capacity / len(links[name].of_group())
+            for _ in links[name].users_by_group():
+                start[k] = 0.5 * links[name].capacity / len(links[name].users_by_group())
                 k += 1
     return WelfareProgram(tuple(sharing), rows, np.array(limits), tuple(names), start, ties)
 
@@ -189,11 +189,11 @@ def _solve_by_levels(
     """
     scaled, utilities, amount, price_units = rescale(problem, valuations)
     planner = _Planner(scaled, utilities)
-    best, residual = planner.polished(planner.interior())
+    best, residual = planner.better_of_polished(planner.run_predictor_corrector())
     if not residual <= EXACT:
         last = None
-        for point in planner.central_path():
-            found, off = planner.polished(point, last)
+        for point in planner.follow_central_path():
+            found, off = planner.better_of_polished(point, last)
             # Among solutions that are exact up to rounding, prefer the last one. It comes from the smallest
             # barrier weight, which separates active from inactive constraints most clearly.
             if off <= EXACT or not residual <= off:
@@ -202,7 +202,7 @@ def _solve_by_levels(
     if not residual <= ENOUGH:
         raise NotSolved(f"the planner's KKT conditions are violated by {residual:.3g}")
     x, prices = np.maximum(best[0], 0.0) * amount, best[1] * price_units
-    negligible = ENOUGH * planner._scale(planner.slope(best[0]))
+    negligible = ENOUGH * planner._price_scale(planner.slope(best[0]))
     saturated = np.array([bool(vs) and all(v.increasing for v in vs) for vs in planner._valuations])
     saturated &= (planner.slope(best[0]) < negligible) & (x > 0.0)
     if levels and (rest := restrict_to_saturated(problem, x, saturated)) is not None:
@@ -237,7 +237,7 @@ class _Planner:
             [sum(v.curvature(t) for v in vs) for vs, t in zip(self._valuations, x.tolist(), strict=True)]
         )
 
-    def _scale(self, slope: Vector) -> float:
+    def _price_scale(self, slope: Vector) -> float:
         """Return the largest marginal utility, as a scale for prices. The result is kept above a small
         minimum, because marginal utilities near 0 are only rounding noise.
         """
@@ -245,7 +245,7 @@ class _Planner:
 
     def residual(self, x: Vector, prices: Vector, bounds: Vector) -> float:
         slope = self.slope(x)
-        scale = self._scale(slope)
+        scale = self._price_scale(slope)
         size = max(float(np.abs(x).max()), 1e-9 * float(self.problem.start.min()))
         slack = self.limits - self.rows @ x
         free = np.abs(slope - self.rows.T @ prices + bounds).max() / scale
@@ -256,7 +256,7 @@ class _Planner:
 
     # Suppress overflow warnings. An overflow ends the search, and the result's accuracy is checked later.
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
-    def interior(self) -> Point:
+    def run_predictor_corrector(self) -> Point:
         """Take predictor-corrector steps until the residual stops falling, and return the best point."""
         x = self.problem.start.copy()
         scale = max(1e-9, float(np.abs(self.slope(x)).max()))
@@ -300,7 +300,7 @@ class _Planner:
             else:
                 since += 1
             # Stop once the error is small and no longer falls. Near the optimum the equations are
-            # ill-conditioned, so further steps would only make the error fluctuate. ``polish`` refines the
+            # ill-conditioned, so further steps would only make the error fluctuate. ``polish_on_active_set`` refines the
             # result later.
             if least < 1e-9 and since >= 3:
                 break
@@ -309,7 +309,7 @@ class _Planner:
         return best
 
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
-    def central_path(self) -> Iterator[Point]:
+    def follow_central_path(self) -> Iterator[Point]:
         """Yield ever more accurate solutions of the welfare problem by the logarithmic barrier method.
 
         Each minimises -sum v_i - weight * sum log(slack), for a smaller barrier weight than the last.
@@ -352,18 +352,18 @@ class _Planner:
         return -worth - weight * float(np.log(slack).sum())
 
     @np.errstate(over="ignore", invalid="ignore")
-    def polished(self, found: Point, last: Point | None = None) -> tuple[Point, float]:
+    def better_of_polished(self, found: Point, last: Point | None = None) -> tuple[Point, float]:
         """Try to refine a solution with Newton's method. Return the more accurate of the original and the
         refined solution, and its KKT residual.
         """
-        residual, polished = self.residual(*found), self.polish(*found, last)
+        residual, polished = self.residual(*found), self.polish_on_active_set(*found, last)
         if polished is not None and (off := self.residual(*polished)) < max(
             residual, EXACT * (last is not None)
         ):
             return polished, off
         return found, residual
 
-    def polish(self, x: Vector, prices: Vector, bounds: Vector, last: Point | None = None) -> Point | None:
+    def polish_on_active_set(self, x: Vector, prices: Vector, bounds: Vector, last: Point | None = None) -> Point | None:
         """Refine a point by Newton's method on the KKT equations of its active set; None on failure.
 
         Args:
@@ -372,7 +372,7 @@ class _Planner:
                 faster than its price, which works for tiny prices. Otherwise their sizes are compared.
         """
         slack = self.limits - self.rows @ x
-        scale, size = self._scale(self.slope(x)), float(np.abs(x).max())
+        scale, size = self._price_scale(self.slope(x)), float(np.abs(x).max())
         tight, gone = prices / scale > np.abs(slack) / size, bounds / scale > x / size
         if last is not None:
             before = self.limits - self.rows @ last[0]

@@ -36,7 +36,7 @@ def least(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum)
         i: GapContribution(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
         for i, x in shares.items()
     }
-    gap, found = len(shares) * max(claim.rounding for claim in claims.values()), (0.0, min(shares))
+    gap, found = len(shares) * max(claim.rounding_bound for claim in claims.values()), (0.0, min(shares))
     for i, x in shares.items():
         high = contracts[i].highest
         if not NOTHING * largest < x < (1.0 - NOTHING) * high:
@@ -44,6 +44,6 @@ def least(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum)
         no, yes = 1e-16 * largest, high
         while yes > 1.01 * no:
             middle = math.sqrt(no * yes)
-            no, yes = (no, middle) if claims[i].holds(gap, middle) else (middle, yes)
+            no, yes = (no, middle) if claims[i].proves_accuracy(gap, middle) else (middle, yes)
         found = max(found, (no / largest, i))
     return found

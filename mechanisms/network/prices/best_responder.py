@@ -64,26 +64,26 @@ class Responder(Taker):
         if dynamics.kappa > 1.0:
             raise ValueError(f"kappa {dynamics.kappa} with best responses; expected at most 1, a full step")
         self.contract = contract
-        price, prices = self._opening()
+        price, prices = self._initial_price_and_quotes()
         y = demand(contract.valuation, price, contract.lowest, contract.highest)
         self._quotes: dict[str, Quote] = {name: (y, *prices[name]) for name in contract.channels}
         self._least = FREE
 
     @abstractmethod
-    def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
+    def _initial_price_and_quotes(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         """Return the values that the agent starts with: its price per unit, and its first message for each
         link or group. The messages do not yet include a demand.
         """
 
     @abstractmethod
-    def _net(self, tables: Tables) -> float:
+    def _unit_price(self, tables: Tables) -> float:
         """Return the price that the agent pays per unit of allocation, summed over its links.
 
         All users of a link derive the link's prices from the quotes in the same way.
         """
 
     @abstractmethod
-    def _excess(self, tables: Tables) -> float:
+    def _largest_relative_mismatch(self, tables: Tables) -> float:
         """Return the largest mismatch between demand and capacity on the agent's links, relative to capacity.
         Spare capacity on a link with price 0 does not count.
         """
@@ -96,7 +96,7 @@ class Responder(Taker):
         """
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
-    def claim(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
+    def gap_contribution(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
         """Return the agent's contribution to the duality gap. The dual variables are derived from the
         prices that the agents proposed.
 
@@ -104,17 +104,17 @@ class Responder(Taker):
         """
         self._least = least
         self.demand = next(iter(self._quotes.values()))[0]
-        self.price = self._net(tables)
+        self.price = self._unit_price(tables)
         self.ideal = demand(self.contract.valuation, self.price, 0.0, self.contract.highest)
-        return super().claim(tables, least)
+        return super().gap_contribution(tables, least)
 
     def update(self, tables: Tables) -> float:
         """Move the agent's demand and prices towards its best response. Return the largest relative
         mismatch between demand and capacity on its links.
 
-        ``claim`` must have been called with the same tables.
+        ``gap_contribution`` must have been called with the same tables.
         """
-        contract, worst = self.contract, self._excess(tables)
+        contract, worst = self.contract, self._largest_relative_mismatch(tables)
         own = min(contract.limits(tables).values(), default=FREE)
         rest = self._least if self._least < own else FREE
         # Cap the demand, which would otherwise diverge, because messages must be finite.
@@ -147,31 +147,31 @@ class UnicastResponder(Responder):
 
     contract: UnicastContract
 
-    def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
+    def _initial_price_and_quotes(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         start, me = self.dynamics.start, self.contract.me
         price = math.fsum(link.coefficients[me] for link in self.contract.links.values()) * start
         return price, dict.fromkeys(self.contract.channels, (start, 1.0))
 
-    def _net(self, tables: Seen) -> float:
-        mean = self._means(tables)
+    def _unit_price(self, tables: Seen) -> float:
+        mean = self._mean_prices(tables)
         return math.fsum(
             link.coefficients[self.contract.me] * mean[name] for name, link in self.contract.links.items()
         )
 
-    def _excess(self, tables: Seen) -> float:
-        mean = self._means(tables)
+    def _largest_relative_mismatch(self, tables: Seen) -> float:
+        mean = self._mean_prices(tables)
         return max(
             _projected(self.contract.sums(name, tables).load - link.capacity, mean[name], link.capacity)
             for name, link in self.contract.links.items()
         )
 
-    def idle_value(self, tables: Seen, factor: float) -> float:
+    def unused_capacity_value(self, tables: Seen, factor: float) -> float:
         """Return the value of unused capacity at the mean quoted prices. To count each link once, include
         only the links on which this agent has the smallest id.
         """
-        return unicast_taker.left_idle(self.contract, self._means(tables), tables, factor)
+        return unicast_taker.left_idle(self.contract, self._mean_prices(tables), tables, factor)
 
-    def _means(self, tables: Seen) -> dict[str, float]:
+    def _mean_prices(self, tables: Seen) -> dict[str, float]:
         return {
             name: self.contract.sums(name, tables).price / len(link.members)
             for name, link in self.contract.links.items()
@@ -186,7 +186,7 @@ class MulticastResponder(Responder):
 
     contract: MulticastContract
 
-    def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
+    def _initial_price_and_quotes(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         contract, start, me = self.contract, self.dynamics.start, self.contract.me
         price, quotes = 0.0, dict[str, tuple[float, ...]]()
         for name, link in contract.links.items():
@@ -195,13 +195,13 @@ class MulticastResponder(Responder):
             quotes[name] = (start / size, start / size if size > 1 else 0.0, 1.0)
         return price, quotes
 
-    def _net(self, tables: Tables) -> float:
+    def _unit_price(self, tables: Tables) -> float:
         me = self.contract.me
         return math.fsum(
             link.coefficients[me] * tables[name][me][Q1] for name, link in self.contract.links.items()
         )
 
-    def _excess(self, tables: Tables) -> float:
+    def _largest_relative_mismatch(self, tables: Tables) -> float:
         worst = 0.0
         for name, link in self.contract.links.items():
             demands = {j: quote[0] for j, quote in tables[name].items()}
@@ -210,7 +210,7 @@ class MulticastResponder(Responder):
             worst = max(worst, _projected(load - link.capacity, price, link.capacity))
         return worst
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
         link it is price times capacity, minus the receivers' payments. To count each link once, include
         only the links on which this agent is the receiver with the smallest id.
@@ -229,7 +229,7 @@ class LinearResponder(Responder):
 
     contract: LinearContract
 
-    def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
+    def _initial_price_and_quotes(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         contract, start, me = self.contract, self.dynamics.start, self.contract.me
         price = math.fsum(row.coefficients.get(me, 0.0) for row in contract.rows.values()) * start
         quotes: dict[str, tuple[float, ...]] = {
@@ -239,9 +239,9 @@ class LinearResponder(Responder):
             quotes[contract.group.name] = (0.0,) * 4
         return price, quotes
 
-    def _net(self, tables: Tables) -> float:
+    def _unit_price(self, tables: Tables) -> float:
         contract, me = self.contract, self.contract.me
-        mean = self._means(tables)
+        mean = self._mean_prices(tables)
         terms = [row.coefficients[me] * mean[n] for n, row in contract.rows.items() if me in row.coefficients]
         if contract.group is not None:
             table = tables[contract.group.name]
@@ -252,23 +252,23 @@ class LinearResponder(Responder):
                 terms.append(-_pair(table, last, me))
         return math.fsum(terms)
 
-    def _excess(self, tables: Tables) -> float:
-        contract, worst, mean = self.contract, 0.0, self._means(tables)
+    def _largest_relative_mismatch(self, tables: Tables) -> float:
+        contract, worst, mean = self.contract, 0.0, self._mean_prices(tables)
         for name, row in contract.rows.items():
-            load = row.raw({j: quote[0] for j, quote in tables[name].items()})
+            load = row.unaveraged_load({j: quote[0] for j, quote in tables[name].items()})
             worst = max(worst, _projected(load - row.capacity, mean[name], row.capacity))
         if contract.group is not None:
             demands = [quote[0] for quote in tables[contract.group.name].values()]
             worst = max(worst, (max(demands) - min(demands)) / contract.highest)
         return worst
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of unused capacity at the mean proposed prices. Each constraint is counted only by
         its user with the smallest id.
         """
-        return linear_taker.left_idle(self.contract, self._means(tables), tables, factor)
+        return linear_taker.left_idle(self.contract, self._mean_prices(tables), tables, factor)
 
-    def _means(self, tables: Tables) -> dict[str, float]:
+    def _mean_prices(self, tables: Tables) -> dict[str, float]:
         return {
             name: math.fsum(tables[name][j][P] for j in row.coefficients) / len(row.coefficients)
             for name, row in self.contract.rows.items()

@@ -71,7 +71,7 @@ def _with_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -
         elif isinstance(c, LinearContract):
             more = c.balance == "everywhere"
             terms |= {name: partial(row_sums.terms, row, more=more) for name, row in c.rows.items()}
-    return {**tables, **{name: SummedTable.of(each, tables[name]) for name, each in terms.items()}}
+    return {**tables, **{name: SummedTable.wrap(each, tables[name]) for name, each in terms.items()}}
 
 
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:

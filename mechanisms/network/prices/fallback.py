@@ -40,7 +40,7 @@ class Fallback:
         self.calm, self._patience = False, patience
         self._mark, self._since, self._part = 1e300, 0, 0.5
 
-    def learn(self, gap: float, moves: int) -> bool:
+    def observe_gap(self, gap: float, moves: int) -> bool:
         """Record the duality gap after ``moves`` more price updates. Return whether to switch between the
         fast price rule and the provably convergent one.
         """

@@ -65,7 +65,7 @@ class OffsetPrices:
         self._before = dict(zip(self._members, before, strict=True))
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
-    def follow(self, dynamics: Dynamics) -> None:
+    def switch_rule(self, dynamics: Dynamics) -> None:
         """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter = dynamics, dict(self._offsets), 1.0
         self._demands = None
@@ -77,14 +77,14 @@ class OffsetPrices:
         The offsets are stored in ``announced``, and their running sums in ``pairs``.
         """
         beta = 0.0
-        if self._dynamics.fast:
+        if self._dynamics.is_fast_rule:
             counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
             beta = (counter - 1.0) / self._counter
         self.announced = {i: p + beta * (p - self._before[i]) for i, p in self._offsets.items()}
         w = [self.announced[i] for i in self._members]
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
 
-    def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
+    def group_quote_prices(self, member: AgentId) -> tuple[float, float, float, float]:
         """Return the four non-negative prices that an agent sends to the group that shares its public good.
         They are prices for demanding more or less than the previous and the next member. Together they
         encode the agent's personal surcharge or discount.
@@ -113,9 +113,9 @@ class OffsetPrices:
         Returns:
             The largest distance of a demand from the weighted mean.
         """
-        if self._dynamics.held:
+        if self._dynamics.is_proved_rule:
             self._demands, demands = demands, ahead(demands, self._demands)
-        w, fast = self.announced, self._dynamics.fast
+        w, fast = self.announced, self._dynamics.is_fast_rule
         kappa = self._guard.kappa if fast else self._dynamics.kappa
         g = {i: kappa / (counts[i] * spreads[i]) for i in self._members}
         mean = math.fsum(g[i] * demands[i] for i in self._members) / math.fsum(g.values())
@@ -124,7 +124,7 @@ class OffsetPrices:
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
             drifting = self._dynamics.corners and _same_direction(self._before, self._offsets, new)
-            stuck = self._guard.watch(residual, NOISE * max(map(abs, demands.values())), _drifting=drifting)
+            stuck = self._guard.detect_stall(residual, NOISE * max(map(abs, demands.values())), _drifting=drifting)
             if turned < 0.0 or stuck:
                 self._counter = 1.0
         self._before, self._offsets = self._offsets, new

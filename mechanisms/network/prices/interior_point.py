@@ -84,9 +84,9 @@ class Interior:
 
     def __init__(self, bends: Sequence[ValueCurvature], pairs: Pairs) -> None:
         self._bends, self._p = bends, pairs
-        self._begin()
+        self._initialise_iterate()
 
-    def _begin(self) -> None:
+    def _initialise_iterate(self) -> None:
         """Start strictly inside all inequalities, with equal shares of capacity and a common price."""
         steep = [b.price + (b.demand + 1e-3) / b.spread for b in self._bends]
         reach = [sum(self._p.a[q] for q in pairs) for pairs in self._p.of]
@@ -123,7 +123,7 @@ class Interior:
         ]
         return r1, r2, r3, r4
 
-    def missed(self) -> float:
+    def relative_error(self) -> float:
         """Return the current iterate's relative error. It is the larger of the worst residual of the
         optimality conditions and the square root of the complementarity gap.
 
@@ -132,35 +132,35 @@ class Interior:
         r1, r2, r3, r4 = self._residuals()
         size = max(self._p.capacities)
         return max(
-            math.sqrt(self._gap() / (self.scale * size)),
+            math.sqrt(self._complementarity_gap() / (self.scale * size)),
             max(map(abs, (*r1, *r2))) / (self.scale * max(1.0, *self._p.a)),
             max(map(abs, (*r3, *r4))) / size,
         )
 
-    def _gap(self) -> float:
+    def _complementarity_gap(self) -> float:
         products = [*map(float.__mul__, self.mu, self.u), *map(float.__mul__, self.price, self.t)]
         return math.fsum(products) / len(products)
 
     def solve(self, steps: int) -> None:
         """Take at most ``steps`` steps, stopping early at ``ACCURACY`` or when rounding prevents progress."""
-        missed = self.missed()
+        missed = self.relative_error()
         for _ in range(steps):
             if missed <= ACCURACY:
                 break
             old = (self.x, self.m, self.u, self.mu, self.t, self.price)
-            new = self._stepped(old)
+            new = self._next_iterate(old)
             if new is None:
                 break
             self.x, self.m, self.u, self.mu, self.t, self.price = new
-            before, missed = missed, self.missed()
+            before, missed = missed, self.relative_error()
             if ROUGH > missed >= before:
                 self.x, self.m, self.u, self.mu, self.t, self.price = old
                 break
 
-    def _stepped(self, old: Unknowns) -> Unknowns | None:
+    def _next_iterate(self, old: Unknowns) -> Unknowns | None:
         """Return the iterate after one predictor-corrector step, or None if the equations are singular."""
-        missed, gap = self._residuals(), self._gap()
-        straight = self._direction(
+        missed, gap = self._residuals(), self._complementarity_gap()
+        straight = self._newton_direction(
             missed,
             [-p * u for p, u in zip(self.mu, self.u, strict=True)],
             [-p * t for p, t in zip(self.price, self.t, strict=True)],
@@ -168,28 +168,28 @@ class Interior:
         if straight is None:
             return None
         _, _, du, dmu, dt, dprice = straight
-        reach = self._reach(straight)
+        reach = self._max_step_length(straight)
         there = [
             *zip(self.mu, dmu, self.u, du, strict=True),
             *zip(self.price, dprice, self.t, dt, strict=True),
         ]
         products = [(p + reach * dp) * (left + reach * d) for p, dp, left, d in there]
         aim = gap * max(0.0, math.fsum(products) / len(products) / gap) ** 3
-        change = self._direction(
+        change = self._newton_direction(
             missed,
             [aim - p * u - dp * d for p, u, dp, d in zip(self.mu, self.u, dmu, du, strict=True)],
             [aim - p * t - dp * d for p, t, dp, d in zip(self.price, self.t, dprice, dt, strict=True)],
         )
         if change is None:
             return None
-        reach = min(1.0, SHORT * self._reach(change, 1.0 / SHORT))
+        reach = min(1.0, SHORT * self._max_step_length(change, 1.0 / SHORT))
         x, m, u, mu, t, price = (
             [v + reach * d for v, d in zip(values, moved, strict=True)]
             for values, moved in zip(old, change, strict=True)
         )
         return (x, m, u, mu, t, price) if min(*u, *mu, *t, *price) > 0.0 else None
 
-    def _reach(self, change: Unknowns, most: float = 1.0) -> float:
+    def _max_step_length(self, change: Unknowns, most: float = 1.0) -> float:
         """Return the largest step length, capped at ``most``, that keeps all prices and slack
         variables >= 0.
         """
@@ -200,7 +200,7 @@ class Interior:
                     most = -v / d
         return most
 
-    def _direction(
+    def _newton_direction(
         self,
         missed: tuple[list[float], list[float], list[float], list[float]],
         r5: Sequence[float],

@@ -70,7 +70,7 @@ class LinearNewton(NewtonTaker):
         }
         super().__init__(contract, dynamics, {name: priced[name] for name in sorted(priced)}, whole)
 
-    def _quotes(self, guess: float) -> Quotes:
+    def _current_quotes(self, guess: float) -> Quotes:
         c = self.contract
         quotes: dict[str, Quote] = {}
         for name, row in c.rows.items():
@@ -90,7 +90,7 @@ class LinearNewton(NewtonTaker):
             quotes[c.group.name] = (self.demand, *prices.values())
         return {name: quotes[name] for name in c.channels}
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. Each
         constraint is counted only by its user with the smallest id.
         """

@@ -46,7 +46,7 @@ class LinearTaker(Taker):
         self.ties: dict[int, RowPrice] = {}
         self.offsets = (
             OffsetPrices(dynamics, contract.group.members)
-            if contract.group is not None and dynamics.fast
+            if contract.group is not None and dynamics.is_fast_rule
             else None
         )
         if contract.group is not None and self.offsets is None:
@@ -68,16 +68,16 @@ class LinearTaker(Taker):
         tied = {k: price.announce() for k, price in self.ties.items()}
         if self.offsets is not None:
             self.offsets.announce()
-            four = self.offsets.quoted(contract.me)
+            four = self.offsets.group_quote_prices(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
         # This agent's amount of a public good must equal that of the previous and the next member of its
         # group. Each equality is written as two inequalities, each with a price. The agent pays the price if
         # the inequality bounds its amount from above (+1), and otherwise receives it (-1).
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
-        self._ask(math.fsum(terms))
-        used = [abs(a) for name, a in own.items() if self.prices[name].in_use()]
-        used += [1.0 for price in self.ties.values() if price.in_use()]
+        self._respond_to_price(math.fsum(terms))
+        used = [abs(a) for name, a in own.items() if self.prices[name].affects_step_size()]
+        used += [1.0 for price in self.ties.values() if price.affects_step_size()]
         used += [1.0] if self.offsets is not None else []
         tail = (math.fsum(used), self.spread)
         entries: dict[str, Quote] = {name: (self.demand, z.get(name, 0.0), *tail) for name in contract.rows}
@@ -86,7 +86,7 @@ class LinearTaker(Taker):
             entries |= {contract.group.name: (self.demand, *quoted, *tail)}
         return {name: entries[name] for name in contract.channels}
 
-    def read(self, tables: Tables) -> SeenRows:
+    def preprocess_tables(self, tables: Tables) -> SeenRows:
         """Replace the agents' individual demands and prices for each constraint by their sums."""
         return self.contract.read(tables)
 
@@ -118,14 +118,14 @@ class LinearTaker(Taker):
                 worst = max(worst, self.ties[down].update(two[0] - one[0], shared, alone) / unit)
         return worst
 
-    def idle_value(self, tables: SeenRows, factor: float) -> float:
+    def unused_capacity_value(self, tables: SeenRows, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. Each
         constraint is counted only by its user with the smallest id.
         """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
-    def _replicas(self) -> tuple[Replica, ...]:
+    def _price_replicas(self) -> tuple[Replica, ...]:
         offsets = () if self.offsets is None else (self.offsets,)
         return (*self.prices.values(), *self.ties.values(), *offsets)
 

@@ -113,7 +113,7 @@ class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
     unpack = staticmethod(MulticastLinkReport.unpack)
     rescale = False
 
-    def value(self, found: Mapping[str, MulticastLinkReport]) -> float:
+    def dual_value(self, found: Mapping[str, MulticastLinkReport]) -> float:
         """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
         surplus: dict[AgentId, float] = {}
         paid: list[float] = []
@@ -123,7 +123,7 @@ class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
             paid.append(report.capacity * _largest_sum(report, prices))
         return math.fsum((*surplus.values(), *paid))
 
-    def _trial(
+    def _propose_prices(
         self, kept: Mapping[str, MulticastLinkReport], part: float, times: float
     ) -> tuple[ReceiverPrices, float]:
         now, told = dict[str, list[float]](), dict[str, Receiver]()
@@ -211,7 +211,7 @@ class MulticastNewton(Taker):
         scaling factor, whether y is at a bound, 1/|v''|, and the surplus v(y) - P y.
         """
         c, mu = self.contract, self._prices
-        self._ask(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
+        self._respond_to_price(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
         clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
         # Clip the surplus (utility minus payment) at 0. The agent can always get 0 by demanding nothing, so a
         # negative value is rounding error.
@@ -224,7 +224,7 @@ class MulticastNewton(Taker):
             entries[name] = (self.demand, mu[name][c.me], q2, rho, clipped, self.spread, surplus)
         return entries
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
+    def newton_summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the link data (capacity, demands and prices) that this agent floods to the network. Each
         link is reported by its receiver with the smallest id.
         """
@@ -240,21 +240,21 @@ class MulticastNewton(Taker):
             found[name] = MulticastLinkReport(link.capacity, dict(sorted(receivers.items()))).pack()
         return found
 
-    def accepts(self, name: str, packed: object) -> bool:
+    def accepts_summary(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed description of a link and its receivers."""
         return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
-    def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
+    def process_summaries(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Compute the next prices by a Newton step, using the data that was flooded about every link. The
         new prices take effect when ``update`` is called.
         """
-        moved = self._path.move(
+        moved = self._path.choose_next_prices(
             {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
         )
         self._following = {name: moved[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:
-        """Adopt the prices that ``learn`` computed. Return the largest mismatch between demand and capacity
+        """Adopt the prices that ``process_summaries`` computed. Return the largest mismatch between demand and capacity
         on the agent's links, relative to capacity.
         """
         worst = 0.0
@@ -272,7 +272,7 @@ class MulticastNewton(Taker):
         self._prices = self._following
         return worst
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
         link it is price times capacity, minus the receivers' payments. To count each link once, include
         only the links on which this agent is the receiver with the smallest id.

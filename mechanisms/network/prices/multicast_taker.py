@@ -39,8 +39,8 @@ class MulticastTaker(Taker):
         """
         me, links = self.contract.me, self.contract.links
         mu = {name: price.announce() for name, price in self.prices.items()}
-        self._ask(math.fsum(link.coefficients[me] * mu[name][me] for name, link in links.items()))
-        used = [name for name in links if self.prices[name].in_use(me)]
+        self._respond_to_price(math.fsum(link.coefficients[me] * mu[name][me] for name, link in links.items()))
+        used = [name for name in links if self.prices[name].affects_step_size(me)]
         count = math.fsum(links[name].coefficients[me] for name in used)
         rho = guess if self.contract.strong else 0.0
         entries: dict[str, Quote] = {}
@@ -66,7 +66,7 @@ class MulticastTaker(Taker):
             worst = max(worst, residual / link.capacity)
         return worst
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
         link it is price times capacity, minus the receivers' payments. To count each link once, include
         only the links on which this agent is the receiver with the smallest id.
@@ -74,7 +74,7 @@ class MulticastTaker(Taker):
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
-    def settle(self, quotes: Quotes) -> Quotes:
+    def settlement_quotes(self, quotes: Quotes) -> Quotes:
         """Return the agent's demand and prices for the final tax calculation, using the current prices
         without momentum.
 
@@ -88,7 +88,7 @@ class MulticastTaker(Taker):
             said[name] = (y, mu[self.contract.me], mu[after] if after != self.contract.me else 0.0, rho)
         return said
 
-    def _replicas(self) -> tuple[Replica, ...]:
+    def _price_replicas(self) -> tuple[Replica, ...]:
         return tuple(self.prices.values())
 
 

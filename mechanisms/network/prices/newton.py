@@ -116,11 +116,11 @@ class NewtonPath(ABC, Generic[T, Prices]):
         self._kept: Mapping[str, T] = {}
 
     @abstractmethod
-    def value(self, found: Mapping[str, T]) -> float:
+    def dual_value(self, found: Mapping[str, T]) -> float:
         """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
 
     @abstractmethod
-    def _trial(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
+    def _propose_prices(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
         """Propose the next prices by minimising a quadratic model of the dual function around the last
         accepted prices. Return them and the predicted decrease.
         """
@@ -130,18 +130,18 @@ class NewtonPath(ABC, Generic[T, Prices]):
     def unpack(values: tuple[Any, ...]) -> T:
         """Rebuild one link's flooded data from the plain values in a message."""
 
-    def move(self, found: Mapping[str, T]) -> Prices:
+    def choose_next_prices(self, found: Mapping[str, T]) -> Prices:
         """Accept or reject the last Newton step, and return the prices to try next. The step is accepted if
         it lowered the dual function enough, judging by the link data in ``found``.
         """
-        value, before = self.value(found), self.value(self._kept)
+        value, before = self.dual_value(found), self.dual_value(self._kept)
         if not self._kept or value <= before - GAIN * self._promised + ROUNDINGS * abs(before):
             self._kept, self._part, self._times = dict(found), max(LEAST_PART, 0.5 * self._part), 1.0
         elif self._part < 1.0:
             self._part = min(1.0, 4.0 * self._part)
         else:
             self._times *= 2.0
-        prices, self._promised = self._trial(self._kept, self._part, self._times)
+        prices, self._promised = self._propose_prices(self._kept, self._part, self._times)
         return prices
 
     def state(self) -> tuple[object, ...]:
@@ -160,13 +160,13 @@ class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
 
     unpack = staticmethod(LinkSummary.unpack)
 
-    def value(self, found: Mapping[str, LinkSummary]) -> float:
+    def dual_value(self, found: Mapping[str, LinkSummary]) -> float:
         """Return the value of the Lagrangian dual function at the prices in the link summaries. In the linear
         mechanism the value is shifted by a constant.
         """
         return math.fsum(s.value for s in found.values())
 
-    def _trial(
+    def _propose_prices(
         self, kept: Mapping[str, LinkSummary], part: float, times: float
     ) -> tuple[dict[str, float], float]:
         names = sorted(kept)

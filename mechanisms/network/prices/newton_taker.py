@@ -69,7 +69,7 @@ class NewtonTaker(Taker):
         self._path = LinkPath()
 
     @abstractmethod
-    def _quotes(self, guess: float) -> Quotes:
+    def _current_quotes(self, guess: float) -> Quotes:
         """Return the demand and prices that the agent quotes in this round, for each of its links and its
         group.
         """
@@ -82,16 +82,16 @@ class NewtonTaker(Taker):
         """
         c = self.contract
         own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
-        self._ask(math.fsum(a * self._prices[n] for n, a in own.items()))
+        self._respond_to_price(math.fsum(a * self._prices[n] for n, a in own.items()))
         clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
         # The surplus is what the agent gains compared with sending its minimum demand. The agent can always
         # send that minimum, so a negative surplus can only be rounding error. Clip the surplus at 0.
         gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
         surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
         tail = (clipped, self.spread, surplus)
-        return {name: (*quote, *tail) for name, quote in self._quotes(guess).items()}
+        return {name: (*quote, *tail) for name, quote in self._current_quotes(guess).items()}
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
+    def newton_summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the summaries (price, excess demand and curvature) that this agent floods to the network.
         Each constraint is summarised by its agent with the smallest id.
         """
@@ -113,19 +113,19 @@ class NewtonTaker(Taker):
             found[name] = LinkSummary(z, _excess(p, tables), math.fsum(values), sums, p.signed).pack()
         return found
 
-    def accepts(self, name: str, packed: object) -> bool:
+    def accepts_summary(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed ``LinkSummary`` for the constraint ``name``."""
         return LinkSummary.accepts(name, packed)
 
-    def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
+    def process_summaries(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Compute the next prices by a Newton step, using the data that was flooded about every link. The
         new prices take effect when ``update`` is called.
         """
-        moved = self._path.move({name: LinkSummary.unpack(packed) for name, packed in summaries.items()})
+        moved = self._path.choose_next_prices({name: LinkSummary.unpack(packed) for name, packed in summaries.items()})
         self._following = {name: moved[name] for name in self._priced}
 
     def update(self, tables: Tables) -> float:
-        """Apply the prices from ``learn``, and return the largest relative excess demand."""
+        """Apply the prices from ``process_summaries``, and return the largest relative excess demand."""
         worst = 0.0
         for name, p in self._priced.items():
             excess = _excess(p, tables)
@@ -169,11 +169,11 @@ class UnicastNewton(NewtonTaker):
         }
         super().__init__(contract, dynamics, priced, routes)
 
-    def _quotes(self, guess: float) -> Quotes:
+    def _current_quotes(self, guess: float) -> Quotes:
         rho = guess if self.contract.strong else 0.0
         return {name: (self.demand, z, rho) for name, z in self._prices.items()}
 
-    def idle_value(self, tables: Tables, factor: float) -> float:
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
         link once, include only the links on which this agent has the smallest id.
         """

@@ -118,7 +118,7 @@ class RingPrices:
         self._before = dict(zip(self._members, before, strict=True))
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
-    def follow(self, dynamics: Dynamics) -> None:
+    def switch_rule(self, dynamics: Dynamics) -> None:
         """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter = dynamics, dict(self.prices), 1.0
         self._loads = None
@@ -127,7 +127,7 @@ class RingPrices:
         """Return the price that each receiver quotes in this round, including momentum. Call this once per
         round.
         """
-        if not self._dynamics.fast:
+        if not self._dynamics.is_fast_rule:
             self.announced = dict(self.prices)
             return self.announced
         counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
@@ -135,12 +135,12 @@ class RingPrices:
         self.announced = {i: max(0.0, p + beta * (p - self._before[i])) for i, p in self.prices.items()}
         return self.announced
 
-    def in_use(self, member: str) -> bool:
+    def affects_step_size(self, member: str) -> bool:
         """Return whether this link affects the step size of the receiver's price updates. It always does,
         except that the price rule "fast" ignores a link that is not overloaded and on which the receiver's
         price is 0.
         """
-        return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
+        return not self._dynamics.is_fast_rule or self.announced[member] > 0.0 or self.busy
 
     def update(
         self,
@@ -159,13 +159,13 @@ class RingPrices:
         Returns:
             The largest projected excess |new - z| / g over members, in units of the link.
         """
-        if self._dynamics.held:
+        if self._dynamics.is_proved_rule:
             self._loads, loads = loads, ahead(loads, self._loads)
         z = self.announced
         if self._dynamics.gamma is not None:
             scales = dict.fromkeys(self._members, self._dynamics.gamma)
-        elif self._dynamics.fast or self._dynamics.held:
-            kappa = self._guard.kappa if self._dynamics.fast else self._dynamics.kappa
+        elif self._dynamics.is_fast_rule or self._dynamics.is_proved_rule:
+            kappa = self._guard.kappa if self._dynamics.is_fast_rule else self._dynamics.kappa
             scales = {
                 i: kappa / (coefficients[i] * max(counts[i], coefficients[i]) * spreads[i])
                 for i in self._members
@@ -178,13 +178,13 @@ class RingPrices:
         points = {i: z[i] + scales[i] * loads[i] for i in self._members}
         new = project(points, scales, self._groups, self._capacity)
         load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
-        excess = self._dynamics.excess(load, self._capacity)
+        excess = self._dynamics.excess_demand(load, self._capacity)
         if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
             # All prices on the link are 0 and it is not overloaded, so keep them at 0. Otherwise rounding
             # error could give a positive price to a link that is exactly full.
             new = dict(z)
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
-        if self._dynamics.fast:
+        if self._dynamics.is_fast_rule:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
             # Reset the momentum if prices reversed direction. Also reset it if demand already matches
             # capacity: many prices may then be valid, and momentum would let rounding errors choose among
@@ -195,7 +195,7 @@ class RingPrices:
                 self._counter = 1.0
             if excess > 0.0 or any(z.values()):
                 drifting = self._dynamics.corners and _same_direction(self._before, self.prices, new)
-                stuck = self._guard.watch(residual, NOISE * self._capacity, _drifting=drifting)
+                stuck = self._guard.detect_stall(residual, NOISE * self._capacity, _drifting=drifting)
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0
         self._before, self.prices = self.prices, new

@@ -32,7 +32,7 @@ class Dynamics:
     """The price rule and its parameters, which are the same at every agent.
 
     Attributes:
-        rule: ``fast`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It needs
+        rule: ``is_fast_rule`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It needs
             synchronous rounds and can fall back to ``proved`` (see ``fallback``). ``padr`` takes gradient
             steps scaled by the current curvature. ``proved`` takes primal-dual steps (see ``taker``), which
             converge for any curvature. ``constant`` takes steps of size ``gamma``. ``newton`` takes projected
@@ -65,13 +65,13 @@ class Dynamics:
             raise ValueError(f"expected a start price >= 0 and finite, got {self.start}")
 
     @property
-    def fast(self) -> bool:
+    def is_fast_rule(self) -> bool:
         """Whether the price rule is "fast", which uses momentum and ignores idle links when choosing step
         sizes.
         """
         return self.rule == "fast"
 
-    def excess(self, load: float, capacity: float) -> float:
+    def excess_demand(self, load: float, capacity: float) -> float:
         """Return the excess demand, load - capacity.
 
         If ``corners`` is set, a difference within rounding error becomes 0, so that an exactly full link
@@ -80,14 +80,14 @@ class Dynamics:
         return 0.0 if self.corners and abs(load - capacity) <= _TIE * capacity else load - capacity
 
     @property
-    def held(self) -> bool:
+    def is_proved_rule(self) -> bool:
         """Whether the provably convergent price rule ("proved") is selected. It changes demands gradually, by
         proximal steps, and updates prices from extrapolated demands.
         """
         return self.rule == "proved"
 
     @property
-    def calm(self) -> Dynamics:
+    def fallback_settings(self) -> Dynamics:
         """The provably convergent settings that agents fall back to when fast price updates stall. They
         select the rule "proved" and cap the step multiplier kappa at 1, as its proof requires.
         """
@@ -103,7 +103,7 @@ class Safeguard:
     def __init__(self, kappa: float) -> None:
         self.kappa, self.best, self.since = kappa, math.inf, 0
 
-    def watch(self, excess: float, noise: float, *, _drifting: bool = False) -> bool:
+    def detect_stall(self, excess: float, noise: float, *, _drifting: bool = False) -> bool:
         """Record this round's absolute excess demand on the link. Return True if progress has stalled, in
         which case the caller should reset the price's momentum.
 
@@ -153,7 +153,7 @@ class RowPrice:
         self.price, self._before, self._counter, self.busy, kappa, best, since, self._load = state
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
-    def follow(self, dynamics: Dynamics) -> None:
+    def switch_rule(self, dynamics: Dynamics) -> None:
         """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter, self._load = dynamics, self.price, 1.0, None
 
@@ -161,7 +161,7 @@ class RowPrice:
         """Return the link price that agents use in this round, including momentum. Call this once
         per round.
         """
-        if not self._dynamics.fast:
+        if not self._dynamics.is_fast_rule:
             self.announced = self.price
             return self.price
         counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
@@ -169,11 +169,11 @@ class RowPrice:
         self.announced = max(0.0, beyond)
         return self.announced
 
-    def in_use(self) -> bool:
+    def affects_step_size(self) -> bool:
         """Return whether this constraint affects the step sizes of its users' price updates. It always does,
         except that the price rule "fast" ignores a constraint that has price 0 and is not overloaded.
         """
-        return not self._dynamics.fast or self.announced > 0.0 or self.busy
+        return not self._dynamics.is_fast_rule or self.announced > 0.0 or self.busy
 
     def update(self, load: float, shared: float, alone: float) -> float:
         """Raise the price if this round's demands, before scaling, exceed the capacity, and otherwise lower
@@ -187,23 +187,23 @@ class RowPrice:
             The projected excess |min(excess, -z scale)|: 0 exactly where demand meets capacity, or stays
             below it at price 0.
         """
-        if self._dynamics.held:
+        if self._dynamics.is_proved_rule:
             self._load, load = load, load if self._load is None else 2.0 * load - self._load
-        z, excess = self.announced, self._dynamics.excess(load, self._capacity)
+        z, excess = self.announced, self._dynamics.excess_demand(load, self._capacity)
         if self._dynamics.gamma is not None:
             step = self._dynamics.gamma
-        elif self._dynamics.fast:
+        elif self._dynamics.is_fast_rule:
             step = self._guard.kappa / max(shared, alone)
         else:
             step = self._dynamics.kappa / shared
         new = max(0.0, z + step * excess)
         residual = abs(new - z) / step
-        if self._dynamics.fast:
+        if self._dynamics.is_fast_rule:
             if (new - z) * (new - self.price) < 0.0 or (self._dynamics.corners and z > 0.0 and not excess):
                 self._counter = 1.0
             if excess > 0.0 or z > 0.0:
                 drifting = self._dynamics.corners and (new - self.price) * (self.price - self._before) >= 0.0
-                stuck = self._guard.watch(
+                stuck = self._guard.detect_stall(
                     residual, NOISE * max(self._capacity, abs(load)), _drifting=drifting
                 )
                 self._counter = 1.0 if stuck else self._counter

@@ -148,13 +148,13 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
         # Compute the load per unit of this agent's demand. Agents that share a public good get their mean
         # demand, so for them this is the sum of their coefficients divided by their number.
         share = row.weights[c.me]
-        own = row.coefficients[c.me] if row.charges(c.me) else 0.0
+        own = row.coefficients[c.me] if row.is_agent_taxed(c.me) else 0.0
         mean = 0.0
         if own:
-            mean = sums.others(PRICE) / (len(row.coefficients) - 1)
+            mean = sums.total_of_others(PRICE) / (len(row.coefficients) - 1)
             if c.balance != "weak":
                 back += c.back(name, sums)
-        rows.append((row.capacity, row.base, sums.others(LOAD), share, own, mean))
+        rows.append((row.capacity, row.base, sums.total_of_others(LOAD), share, own, mean))
     theta, size, peers, net = 0.5 * c.lowest, 1, 0.0, 0.0
     if c.group is not None:
         table, size = tables[c.group.name], len(c.group.members)

@@ -70,7 +70,7 @@ class GapContribution:
     allocation: float
     precise: bool = False
 
-    def missed(self, x: float) -> float:
+    def lost_surplus(self, x: float) -> float:
         """Return the surplus (utility minus payment) that the agent loses by getting ``x`` instead of its
         preferred allocation.
 
@@ -82,15 +82,15 @@ class GapContribution:
         return (v.value(self.ideal) - v.value(x)) - self.price * (self.ideal - x)
 
     @property
-    def rounding(self) -> float:
-        """A bound, in money, on the rounding error in the result of the method ``missed``, which computes
+    def rounding_bound(self) -> float:
+        """A bound, in money, on the rounding error in the result of the method ``lost_surplus``, which computes
         the agent's lost surplus (utility minus payment).
         """
         v = self.valuation
         size = _gain(v, self.allocation, self.ideal)[1] if self.precise else abs(v.value(self.ideal))
         return ROUNDINGS * (size + abs(self.price) * self.ideal)
 
-    def holds(self, gap: float, error: float) -> bool:
+    def proves_accuracy(self, gap: float, error: float) -> bool:
         """Return whether the duality gap proves that this agent's allocation is within ``error`` of its
         optimum.
 
@@ -105,8 +105,8 @@ class GapContribution:
         low, high = self.allocation - error, self.allocation + error
         return (
             low <= self.ideal <= high
-            and (low <= 0.0 or self.missed(low) > gap)
-            and (high >= self.highest or self.missed(high) > gap)
+            and (low <= 0.0 or self.lost_surplus(low) > gap)
+            and (high >= self.highest or self.lost_surplus(high) > gap)
         )
 
 
@@ -139,23 +139,23 @@ class Taker(ABC):
             guess: the agent's guess rho of the common factor, which is the previous step's factor.
         """
 
-    def read(self, tables: Tables) -> Any:
-        """Prepare the messages received about each link for ``claim`` and ``update``. By default the messages
+    def preprocess_tables(self, tables: Tables) -> Any:
+        """Prepare the messages received about each link for ``gap_contribution`` and ``update``. By default the messages
         are returned unchanged; subclasses may keep only their totals.
         """
         return tables
 
-    def summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
+    def newton_summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the link data that this agent floods for a Newton price update, as plain values. The result
         is empty under other price rules.
         """
         return {}
 
-    def accepts(self, name: str, packed: object) -> bool:
+    def accepts_summary(self, name: str, packed: object) -> bool:
         """Return whether a received value is valid link data for a Newton price update."""
         return False
 
-    def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
+    def process_summaries(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Process the link data flooded for a Newton price update. Other price rules expect no data."""
         if summaries:
             raise ValueError(f"{type(self).__name__} moves prices by its own links alone")
@@ -166,7 +166,7 @@ class Taker(ABC):
         relative to capacity; spare capacity at price 0 does not count.
         """
 
-    def settle(self, quotes: Quotes) -> Quotes:
+    def settlement_quotes(self, quotes: Quotes) -> Quotes:
         """Return the demand and prices to send at the end of a run, which determine the taxes. Subclasses may
         change the prices, but the protocol ignores changes to the demand.
 
@@ -176,32 +176,32 @@ class Taker(ABC):
         return quotes
 
     @abstractmethod
-    def idle_value(self, tables: Any, factor: float) -> float:
+    def unused_capacity_value(self, tables: Any, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. It is >= 0.
         To count each link once, include only the links on which this agent has the smallest id.
         """
 
-    def _replicas(self) -> tuple[Replica, ...]:
+    def _price_replicas(self) -> tuple[Replica, ...]:
         """Return the objects that hold this agent's copies of link and group prices, in a fixed order."""
         return ()
 
-    def follow(self, dynamics: Dynamics) -> None:
+    def switch_rule(self, dynamics: Dynamics) -> None:
         """Switch to another price rule."""
         self.dynamics = dynamics
-        for replica in self._replicas():
-            replica.follow(dynamics)
+        for replica in self._price_replicas():
+            replica.switch_rule(dynamics)
 
     def state(self) -> tuple[object, ...]:
         """Return the agent's demand and price state as plain values, for a snapshot between two rounds."""
-        return (self.demand, *(replica.state() for replica in self._replicas()))
+        return (self.demand, *(replica.state() for replica in self._price_replicas()))
 
     def restore(self, state: tuple[Any, ...]) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
         self.demand, *rest = state
-        for replica, saved in zip(self._replicas(), rest, strict=True):
+        for replica, saved in zip(self._price_replicas(), rest, strict=True):
             replica.restore(saved)
 
-    def _ask(self, price: float) -> None:
+    def _respond_to_price(self, price: float) -> None:
         """Store the agent's unit price and compute its response: the amount that it would like (``ideal``),
         the amount that it requests (``demand``), and its sensitivity to the price (``spread``).
         """
@@ -213,7 +213,7 @@ class Taker(ABC):
             # Use a positive value, because step sizes divide by it.
             self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
             return
-        if self.dynamics.held:
+        if self.dynamics.is_proved_rule:
             # Step sizes depend on how strongly demand responds to price, averaged over a range of
             # allocations. If corner cases are supported (``corners``), exclude allocations near 0, where the
             # marginal utility may be huge or infinite.
@@ -236,7 +236,7 @@ class Taker(ABC):
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
 
-    def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
+    def gap_contribution(self, tables: Any, least: float) -> tuple[GapContribution, float]:
         """Return the data that the agent needs to prove this round's allocation accurate, and the agent's
         term of the duality gap.
 
@@ -246,7 +246,7 @@ class Taker(ABC):
         rounding margin, which would otherwise dominate near convergence.
 
         Args:
-            tables: this round's tables, or the result of ``read``.
+            tables: this round's tables, or the result of ``preprocess_tables``.
             least: the smallest limit of any link in the network.
         """
         factor = self.contract.exact(least)
@@ -254,4 +254,4 @@ class Taker(ABC):
         claim = GapContribution(
             self.contract.valuation, self.price, self.ideal, self.contract.highest, x, self.contract.corners
         )
-        return claim, max(0.0, claim.missed(x)) + self.idle_value(tables, factor) + claim.rounding
+        return claim, max(0.0, claim.lost_surplus(x)) + self.unused_capacity_value(tables, factor) + claim.rounding_bound

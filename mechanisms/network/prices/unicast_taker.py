@@ -35,12 +35,12 @@ class UnicastTaker(Taker):
         """
         own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
         z = {name: price.announce() for name, price in self.prices.items()}
-        self._ask(math.fsum(a * z[name] for name, a in own.items()))
-        count = math.fsum(a for name, a in own.items() if self.prices[name].in_use())
+        self._respond_to_price(math.fsum(a * z[name] for name, a in own.items()))
+        count = math.fsum(a for name, a in own.items() if self.prices[name].affects_step_size())
         rho = guess if self.contract.strong else 0.0
         return {name: (self.demand, z[name], rho, count, self.spread) for name in own}
 
-    def read(self, tables: Tables) -> dict[str, LinkSums]:
+    def preprocess_tables(self, tables: Tables) -> dict[str, LinkSums]:
         """Replace the agents' individual demands and prices on each link by their sums."""
         return self.contract.read(tables)
 
@@ -55,14 +55,14 @@ class UnicastTaker(Taker):
             worst = max(worst, residual / link.capacity)
         return worst
 
-    def idle_value(self, tables: Seen, factor: float) -> float:
+    def unused_capacity_value(self, tables: Seen, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
         link once, include only the links on which this agent has the smallest id.
         """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
-    def _replicas(self) -> tuple[Replica, ...]:
+    def _price_replicas(self) -> tuple[Replica, ...]:
         return tuple(self.prices.values())
 
 

@@ -75,9 +75,9 @@ def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
         if i != RESOURCE:
             around.add_edges_from([(i, RESOURCE), (RESOURCE, i)])
     game = Game(rules, case.own, around)
-    players = Players.of(game)
+    players = Players.from_game(game)
     best = players.optimum()
-    nash = best if case.answers == "price-taking" else players.nash()
+    nash = best if case.answers == "price-taking" else players.nash_equilibrium()
     errors, first = list[float](), next(iter(players.sides))
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:

@@ -23,17 +23,17 @@ class Sampler:
         self.random = random.Random(self.name)
         self.agents = ["a1", "a2"] if shape == "two agents" else ["a1", "a2", "a3", "a4"]
 
-    def draw(self, low: int, high: int) -> float:
+    def draw_integer(self, low: int, high: int) -> float:
         """Return a whole number from ``low`` to ``high``."""
         return float(self.random.randint(low, high))
 
-    def draw_each(self, low: int, high: int) -> dict[str, float]:
+    def draw_integer_per_agent(self, low: int, high: int) -> dict[str, float]:
         """Return a random whole number for each agent. In the problem variant ``ties``, all get the
         same one.
         """
         if self.shape == "ties":
-            return dict.fromkeys(self.agents, self.draw(low, high))
-        return {agent: self.draw(low, high) for agent in self.agents}
+            return dict.fromkeys(self.agents, self.draw_integer(low, high))
+        return {agent: self.draw_integer(low, high) for agent in self.agents}
 
     def build_scenario(
         self, environment: dict[str, Any], *, hub: bool = False, **settings: Any

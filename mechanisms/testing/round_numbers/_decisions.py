@@ -36,7 +36,7 @@ def build_vote(sampler: Sampler) -> Case:
     vote is unanimous instead. In ``zeros`` it is unanimous except for one indifferent agent.
     """
     unanimous = sampler.shape in ("corner", "zeros")
-    scores = {i: [0.0, score] for i, score in sampler.draw_each(1, 10).items()}
+    scores = {i: [0.0, score] for i, score in sampler.draw_integer_per_agent(1, 10).items()}
     if not unanimous:
         for i in sampler.random.sample(sampler.agents, len(scores) // 2):
             scores[i].reverse()
@@ -61,7 +61,7 @@ def build_assignment(sampler: Sampler) -> Case:
         i: [float(k == best) for k in range(size)] for i, best in zip(sampler.agents, favourites, strict=True)
     }
     highest = 0 if sampler.shape == "corner" else 9
-    scores = {i: [10.0 if best else sampler.draw(0, highest) for best in row] for i, row in answer.items()}
+    scores = {i: [10.0 if best else sampler.draw_integer(0, highest) for best in row] for i, row in answer.items()}
     if sampler.shape == "ties":
         scores, answer = dict.fromkeys(scores, scores["a1"]), {i: [1 / size] * size for i in scores}
     elif sampler.shape == "zeros":
@@ -74,8 +74,8 @@ def build_game(sampler: Sampler) -> Case:
 
     ``corner``: the types are common knowledge. ``zeros``: an action does not affect the other player.
     """
-    gain, spillover = sampler.draw_each(1, 9), sampler.draw_each(0, 0 if sampler.shape == "zeros" else 9)
-    drawn, both = sampler.draw_each(0, 1), (0, 1)
+    gain, spillover = sampler.draw_integer_per_agent(1, 9), sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 9)
+    drawn, both = sampler.draw_integer_per_agent(0, 1), (0, 1)
     types = {i: int(drawn[i]) for i in (sampler.agents[0], sampler.agents[-1])}
 
     def describe(place: int, agent: str, money: float) -> dict[str, Any]:
@@ -100,7 +100,7 @@ def build_game(sampler: Sampler) -> Case:
 
 def build_consensus(sampler: Sampler) -> Case:
     """Build an averaging problem. In the variant ``corner`` the values sum to 0; in ``zeros`` all are 0."""
-    values = sampler.draw_each(0, 0 if sampler.shape == "zeros" else 10)
+    values = sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 10)
     if sampler.shape == "corner":
         values["a1"] -= sum(values.values())
     primitive = sampler.random.choice(("ratio", "metropolis", "flow"))

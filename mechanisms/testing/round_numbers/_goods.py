@@ -26,7 +26,7 @@ def build_private(sampler: Sampler) -> Case:
     """Build a problem of dividing one private good. In the variant ``corner``, every agent gets its minimum
     or maximum amount. In ``zeros``, one agent demands nothing.
     """
-    curvature, slope, capacity = sampler.draw_each(1, 3), sampler.draw_each(4, 10), sampler.draw(1, 8)
+    curvature, slope, capacity = sampler.draw_integer_per_agent(1, 3), sampler.draw_integer_per_agent(4, 10), sampler.draw_integer(1, 8)
     bounds = {}
     if sampler.shape == "corner":
         slope |= {"a1": 30.0, "a3": 25.0}
@@ -50,7 +50,7 @@ def build_public(sampler: Sampler) -> Case:
     """Build a problem of choosing the level of a public good. In the variant ``corner``, the agents'
     preferences cancel out. In ``zeros``, all agents prefer level 0.
     """
-    curvature, slope = sampler.draw_each(1, 3), sampler.draw_each(0, 10)
+    curvature, slope = sampler.draw_integer_per_agent(1, 3), sampler.draw_integer_per_agent(0, 10)
     if sampler.shape == "corner":
         slope["a1"] -= sum(slope.values())
     elif sampler.shape == "zeros":
@@ -66,14 +66,14 @@ def build_types(sampler: Sampler) -> Case:
     """Build a problem in which each agent has either a low or a high valuation (its type). In the variant
     ``corner``, the high types take the whole good. In ``zeros``, the low types get nothing.
     """
-    low = sampler.draw(2, 5)
-    types = [low, 10 * low if sampler.shape == "zeros" else low + sampler.draw(1, 4)]
-    theta = {i: types[int(k)] for i, k in sampler.draw_each(0, 1).items()}
+    low = sampler.draw_integer(2, 5)
+    types = [low, 10 * low if sampler.shape == "zeros" else low + sampler.draw_integer(1, 4)]
+    theta = {i: types[int(k)] for i, k in sampler.draw_integer_per_agent(0, 1).items()}
     if sampler.shape in ("corner", "zeros"):
         theta |= {"a1": types[0], "a2": types[1]}
     if sampler.shape == "corner" and sampler.mechanism != "peak-price":
         return _build_linear_types(sampler, types, theta)
-    cost = sampler.draw(1, 5) / 10
+    cost = sampler.draw_integer(1, 5) / 10
     eps = 0.05 / types[1] ** 2 if sampler.mechanism.startswith("fair") else 0.0
 
     def demand(price: float, t: float) -> float:
@@ -104,7 +104,7 @@ def _scale_types(types: Sequence[float], theta: Mapping[str, float], factor: flo
 
 
 def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping[str, float]) -> Case:
-    capacity, winners = sampler.draw(1, 10), [i for i in theta if theta[i] == types[1]]
+    capacity, winners = sampler.draw_integer(1, 10), [i for i in theta if theta[i] == types[1]]
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
         environment = {"kind": "types", "valuation": "linear", "capacity": capacity * amount}

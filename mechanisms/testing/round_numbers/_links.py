@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 def _draw_links(sampler: Sampler) -> tuple[dict[str, float], dict[str, list[str]]]:
     """Return the capacities and each agent's route."""
-    capacity = {"l1": sampler.draw(1, 10), "l2": sampler.draw(1, 10)}
+    capacity = {"l1": sampler.draw_integer(1, 10), "l2": sampler.draw_integer(1, 10)}
     routes = {"a1": ["l1", "l2"], "a2": ["l1"], "a3": ["l1"], "a4": ["l2"]}
     if sampler.shape == "ties":  # both links are full, so their prices are not unique
         capacity["l2"] = capacity["l1"]
@@ -37,7 +37,7 @@ def build_network(sampler: Sampler) -> Case:
     """Build a problem in which agents with utilities w log(1 + x) share two links. In the variant ``corner``,
     the price is just high enough that agent a3 demands nothing. In ``zeros``, a1 and a2 get nothing.
     """
-    (capacity, routes), weight = _draw_links(sampler), sampler.draw_each(1, 6)
+    (capacity, routes), weight = _draw_links(sampler), sampler.draw_integer_per_agent(1, 6)
     if sampler.shape == "corner":
         weight |= {"a1": 1.0, "a2": capacity["l1"] + 1, "a3": 1.0}
     elif sampler.shape == "zeros":

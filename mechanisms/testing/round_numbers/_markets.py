@@ -17,7 +17,7 @@ def build_market(sampler: Sampler) -> Case:
     if sampler.shape == "two agents":
         sampler.agents.append("a3")
     suppliers, consumers = sampler.agents[:2], sampler.agents[2:]
-    weight, slope = sampler.draw_each(1, 8), sampler.draw_each(1, 8)
+    weight, slope = sampler.draw_integer_per_agent(1, 8), sampler.draw_integer_per_agent(1, 8)
     expensive = {"corner": suppliers[:1], "zeros": suppliers}.get(sampler.shape, [])
     slope |= dict.fromkeys(expensive, max(weight[i] for i in consumers))
 

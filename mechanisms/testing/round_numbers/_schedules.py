@@ -10,8 +10,8 @@ from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
 
 def build_dispatch(sampler: Sampler) -> Case:
     """Build a problem in which power generators with quadratic costs must meet a fixed demand."""
-    linear, quadratic = sampler.draw_each(1, 3), sampler.draw_each(1, 2)
-    high, demand = dict.fromkeys(sampler.agents, 12.0), sampler.draw(6, 9)
+    linear, quadratic = sampler.draw_integer_per_agent(1, 3), sampler.draw_integer_per_agent(1, 2)
+    high, demand = dict.fromkeys(sampler.agents, 12.0), sampler.draw_integer(6, 9)
     high["a1"] = {"corner": 0.25, "zeros": 0.0}.get(sampler.shape, high["a1"])
 
     def supply(price: float) -> dict[str, float]:

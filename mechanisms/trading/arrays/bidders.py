@@ -60,21 +60,21 @@ class Bidders:
         claim = self._last.claim[own] if self._last is not None else np.zeros(len(own))
         return np.column_stack([self._costs, self._amount[own], weight, claim])
 
-    def hear(self, grants: Matrix) -> None:
+    def process_replies(self, grants: Matrix) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids. ``grants`` has one row
         per bid, with the five fields of the reply to that bid.
         """
         agents = self._agents
         prices, paid, rest, supply, fits = grants.T
         if self._last is not None:
-            self._close(self._last, fits)
-        self._last = self._seen(paid, rest, supply)
+            self._evaluate_round(self._last, fits)
+        self._last = self._summarise_round(paid, rest, supply)
         prices = np.where(agents.any(prices != 0.0)[agents.owner], prices, 1.0)
         total = agents.sum(prices)
         self._costs = np.where(prices != 0.0, prices / total[agents.owner], np.nan)
         self._amount = raised(total, -1.0 / self._power)
 
-    def _seen(self, paid: Vector, rest: Vector, supply: Vector) -> _Round:
+    def _summarise_round(self, paid: Vector, rest: Vector, supply: Vector) -> _Round:
         agents, costs = self._agents, self._costs
         bought = np.where((costs > 0.0) & (paid != 0.0), costs / paid, 0.0)
         mine = np.minimum(raised(bought, 1.0 / self._power), supply)
@@ -83,7 +83,7 @@ class Bidders:
         claim = np.where(agents.any(~free), agents.min(np.where(free, supply, mine)), 0.0)
         return _Round(costs, supply, others, claim, agents.sum(paid))
 
-    def _close(self, last: _Round, fits: Vector) -> None:
+    def _evaluate_round(self, last: _Round, fits: Vector) -> None:
         agents, idle = self._agents, self._idle
         amount = np.where(agents.any(np.isnan(last.costs) & (fits == 0.0)), 0.0, last.claim)
         self.allocation, self.costs = amount, last.costs

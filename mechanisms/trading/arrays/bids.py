@@ -44,7 +44,7 @@ def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vect
     contested = others != 0.0
     cap = agents.min(np.where(contested, np.inf, supply))
     rivals = agents.any(contested)
-    offers, _ = agents.where(contested).only(rivals)
+    offers, _ = agents.filter_items(contested).select_lists(rivals)
     cap[rivals] = np.minimum(cap[rivals], _bought(offers, supply[contested], others[contested], power))
     return cap
 
@@ -76,7 +76,7 @@ def _bought(offers: Segments, supply: Vector, others: Vector, power: float) -> V
         on = np.abs(new - z) > 1e-15 * np.maximum(1.0, np.abs(z))
         found[searching[on]] = new[on]
         if not on.all():
-            offers, items = offers.only(on)
+            offers, items = offers.select_lists(on)
             searching, least, low, high = searching[on], least[on], low[on], high[on]
             logs, more = logs[items], more[items]
     return smallest / (1.0 + each(math.exp, -found))

@@ -40,14 +40,14 @@ class Links:
         self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
 
     @property
-    def grants(self) -> Matrix:
-        """Each link's reply to its bidders, as a row with the five fields of ``LinkMarket.grant``. It is
+    def price_replies(self) -> Matrix:
+        """Each link's reply to its bidders, as a row with the five fields of ``LinkMarket.price_reply``. It is
         available only after the first bids have arrived.
         """
         assert self._price is not None
         return np.column_stack([self._price, self._paid, self._rest, self._supply, self._fits])
 
-    def hear(self, links: Segments, bids: Matrix, before: Matrix) -> None:
+    def process_bids(self, links: Segments, bids: Matrix, before: Matrix) -> None:
         """Process one round's bids and update the links' prices.
 
         Args:
@@ -56,7 +56,7 @@ class Links:
             before: the same bidders' previous bids, with a row of nan where there was none.
         """
         costs, amount, weight = np.nan_to_num(bids[:, 0]), bids[:, 1], bids[:, 2]
-        self._close(links, bids[:, 3], before)
+        self._test_convergence(links, bids[:, 3], before)
         highest = np.flatnonzero(costs == links.max(costs)[links.owner])
         rest = costs.copy()
         # Leave out each link's highest bid, to compute the competition that the highest bidder faces. In a
@@ -68,25 +68,25 @@ class Links:
             self._price = self._paid.copy()
             return
         wanted = links.sizes > 0
-        links, price = links.only(wanted)[0], self._price[wanted]
+        links, price = links.select_lists(wanted)[0], self._price[wanted]
         if self._response == "price":
-            new = self._responded(wanted, price, links.sum(amount), links.max(costs))
+            new = self._multiplicative_prices(wanted, price, links.sum(amount), links.max(costs))
         else:
             new = _minimum(links, price, self._supply[wanted], (costs, amount, weight), self._power)
         pushed = self._response in ("auto", "momentum")
-        self._price[wanted] = self._pushed(wanted, price, new) if pushed else new
+        self._price[wanted] = self._add_momentum(wanted, price, new) if pushed else new
 
-    def _fall_back(self) -> None:
+    def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
         choice open (``mechanism.response = "auto"``).
         """
         if self._response == "auto":
             self._response = "curvature"
 
-    def _close(self, links: Segments, claims: Vector, before: Matrix) -> None:
+    def _test_convergence(self, links: Segments, claims: Vector, before: Matrix) -> None:
         supply, tolerance = self._supply, self._tolerance
         stayed = ~np.isnan(before[:, 1])
-        there, got, last = links.where(stayed), claims[stayed], before[stayed]
+        there, got, last = links.filter_items(stayed), claims[stayed], before[stayed]
         free = there.sum(np.where(np.isnan(last[:, 0]), got, 0.0))
         self.was, self._fits = self._paid, (self._paid != 0.0) | (free <= supply * (1.0 + FITS))
         costs, worth = np.nan_to_num(last[:, 0]), raised(got, self._rho)
@@ -94,8 +94,8 @@ class Links:
         worthy = self._paid * supply <= there.sum(costs * worth) + tolerance * there.sum(last[:, 2] * worth)
         self.settled = ~there.any(got <= 0.0) & self._fits & (used | ~there.any(costs > tolerance)) & worthy
 
-    def _responded(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
-        """Return the next price of each link that has bidders. This is ``Response.next`` on arrays."""
+    def _multiplicative_prices(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
+        """Return the next price of each link that has bidders. This is ``Response.next_price`` on arrays."""
         supply, paid, last = self._supply[wanted], self._paid[wanted], self._dormant[wanted]
         priced = price != 0.0
         new = price * raised(np.where(priced, paid / price, 0.0), self._relaxation)
@@ -103,8 +103,8 @@ class Links:
         self._dormant[wanted] = np.where(freed, new, last)
         return np.select([freed, priced, last == 0.0, demand > supply * (1.0 + FITS)], [0.0, new, paid, last])
 
-    def _pushed(self, wanted: Flags, price: Vector, new: Vector) -> Vector:
-        """Extrapolate the new prices with momentum, as ``Curvature.next`` does."""
+    def _add_momentum(self, wanted: Flags, price: Vector, new: Vector) -> Vector:
+        """Extrapolate the new prices with momentum, as ``Curvature.next_price`` does."""
         last, moved = self._theta[wanted], new - self._before[wanted]
         theta = 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * raised(last, 2.0)))
         anew = np.isnan(moved) | ((price - new) * moved > 0.0)
@@ -117,7 +117,7 @@ def _minimum(
 ) -> Vector:
     """Return the next price of each link, at which its bidders' predicted demand equals its supply.
 
-    This is ``Curvature._minimum`` on arrays. A link is dropped from the arrays once its Newton iteration has
+    This is ``Curvature._predicted_clearing_price`` on arrays. A link is dropped from the arrays once its Newton iteration has
     converged.
     """
     costs, amount, weight = bids
@@ -144,7 +144,7 @@ def _minimum(
         found[searching] = np.where(sound, new, 0.5 * (x + start))
         on = ~(sound & (np.abs(new - x) <= 4e-16 * x))
         if not on.all():
-            links, items = links.only(on)
+            links, items = links.select_lists(on)
             searching, start, goal, lowest = searching[on], start[on], goal[on], lowest[on]
             rests, slopes = rests[items], slopes[items]
     return found

@@ -38,7 +38,7 @@ class ClosedRound(NamedTuple):
 class MarketBatch:
     """The bidders and links of a vectorised group of agents.
 
-    Each round calls ``bids``, ``hear_bids``, ``grants`` and ``hear_grants`` in this order.
+    Each round calls ``bids``, ``process_bids``, ``price_replies`` and ``process_replies`` in this order.
 
     Args:
         parts: the members' configurations, in array order.
@@ -52,7 +52,7 @@ class MarketBatch:
         opening = sorted(
             (k, link, holder, cost)
             for k, part in enumerate(parts)
-            for holder, bids in LinkBidder(part).bids().items()
+            for holder, bids in LinkBidder(part).bids_by_recipient().items()
             for link, cost, *_ in bids
         )
         self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
@@ -83,7 +83,7 @@ class MarketBatch:
     def bids(self, k: int) -> dict[AgentId, tuple[LinkBid, ...]]:
         """Return the bids that the group's k-th agent sends, keyed by recipient.
 
-        Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids``, this omits bids that the
+        Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids_by_recipient``, this omits bids that the
         agent would send to itself.
         """
         said: dict[AgentId, tuple[LinkBid, ...]] = {}
@@ -93,17 +93,17 @@ class MarketBatch:
                 said[holder] = (*said.get(holder, ()), (link, _or_beta(cost), *rest))
         return said
 
-    def _position(self, k: int) -> tuple[float, ...]:
+    def current_spending(self, k: int) -> tuple[float, ...]:
         """Return what the group's k-th agent currently spends on each link, for stall detection."""
         return tuple(_or_beta(cost) or 0.0 for cost in self._bids[self._by_bidder.slices[k], 0].tolist())
 
-    def _fall_back(self) -> None:
+    def disable_momentum(self) -> None:
         """Switch to the safer price update without momentum. This applies only if the scenario leaves the
         choice open (``mechanism.response = "auto"``).
         """
-        self._links._fall_back()
+        self._links.disable_momentum()
 
-    def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
+    def process_bids(self, told: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
         """Pass this round's bids to the links that the group manages, and update their prices. ``told`` holds
         the validated bids from outside the group, as (sender, recipient, bids).
         """
@@ -118,14 +118,14 @@ class MarketBatch:
             )
         )
         with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards
-            self._links.hear(Segments(rows[order], len(self._names)), bids, before)
-        self._before, self._foreign, self._grants = self._bids, foreign, self._links.grants
+            self._links.process_bids(Segments(rows[order], len(self._names)), bids, before)
+        self._before, self._foreign, self._grants = self._bids, foreign, self._links.price_replies
         if not (finite := np.isfinite(self._grants).all(axis=1)).all():
             raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
 
-    def grants(self, k: int) -> tuple[NamedPriceReply, ...]:
+    def price_replies(self, k: int) -> tuple[NamedPriceReply, ...]:
         """Return the price replies that the group's k-th agent broadcasts for the links that it manages. The
-        format is that of ``HostedLinks.grants``.
+        format is that of ``HostedLinks.price_replies``.
         """
         own = self._by_holder.slices[k]
         grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
@@ -134,17 +134,17 @@ class MarketBatch:
             for name, (price, paid, rest, supply, fits) in grants
         )
 
-    def hear_grants(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
+    def process_replies(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
         """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
         the validated replies from agents outside the group.
         """
         foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
         theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
-            self._bidders.hear(np.vstack([self._grants, theirs])[self._link_of])
+            self._bidders.process_replies(np.vstack([self._grants, theirs])[self._link_of])
         self._bids = self._bidders.bids()
 
-    def close(self) -> tuple[ClosedRound, Flags]:
+    def latest_complete_round(self) -> tuple[ClosedRound, Flags]:
         """Return the most recent complete outcome of a bidding round, and which agents had converged in that
         round.
 
@@ -155,15 +155,15 @@ class MarketBatch:
         quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
         return ClosedRound(*(column.tolist() for column in columns)), quiet
 
-    def profile(self, closed: ClosedRound, k: int) -> Profile:
+    def agent_outcome(self, closed: ClosedRound, k: int) -> Profile:
         """Extract the k-th agent's outcome from ``closed``, the group's outcome of one bidding round."""
         own = self._by_bidder.slices[k]
         bids = zip(self._wanted[own], closed.costs[own], strict=True)
         costs = {link: _or_beta(cost) for (link, _), cost in bids}
-        prices, allocation, _ = self.measured(closed, k)
+        prices, allocation, _ = self.agent_measurements(closed, k)
         return Profile(allocation, costs, prices, closed.could[k])
 
-    def measured(
+    def agent_measurements(
         self, closed: ClosedRound, k: int
     ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
         """Extract the k-th agent's link prices, allocation and regret from ``closed``, the whole group's

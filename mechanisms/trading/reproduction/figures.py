@@ -30,7 +30,7 @@ def lies(pairs: Sequence[Pair], path: Path) -> Path:
     # Position each rho on the x axis according to the elasticity 1 / (1 - rho). The plotted bandwidths then
     # change evenly along the axis.
     at = [_place(rho) for rho in rhos]
-    truth, lie = np.array([pair.amounts() for pair in played]).T
+    truth, lie = np.array([pair.misreporter_bandwidths() for pair in played]).T
     with page(path, (6.4, 3.6)) as figure:
         axes = figure.subplots()
         axes.fill_between(at, truth, lie, color=ORANGE, alpha=0.15, linewidth=0)
@@ -38,7 +38,7 @@ def lies(pairs: Sequence[Pair], path: Path) -> Path:
         axes.plot(at, truth, "o-", color=BLUE, label="truthful")
         for pair in pairs:
             if pair.rho == -math.inf:
-                axes.plot([0.0], [pair.amounts()[0]], "D", color=GREEN, label="maxmin, either way")
+                axes.plot([0.0], [pair.misreporter_bandwidths()[0]], "D", color=GREEN, label="maxmin, either way")
         named = {x: f"{rho:g}" for x, rho in zip(at, rhos, strict=True) if rho not in _CROWDED}
         axes.set_xticks([0.0, *named], ["−∞", *named.values()])
         axes.set_xlabel("ρ, the exponent of the welfare that is maximised")

@@ -42,7 +42,7 @@ class Pair:
     truth: Mapping[str, Any]
     lie: Mapping[str, Any]
 
-    def amounts(self) -> tuple[float, float]:
+    def misreporter_bandwidths(self) -> tuple[float, float]:
         """Return the bandwidth of agent 4, first in the truthful run and then in the run where it
         misreports.
         """
@@ -138,7 +138,7 @@ def _lies(pairs: list[Pair]) -> Iterator[Claim]:
     that they need.
     """
     for pair in pairs:
-        rho, (truth, lie) = pair.rho, pair.amounts()
+        rho, (truth, lie) = pair.rho, pair.misreporter_bandwidths()
         where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
         expected = printed(rho)
         same = abs(truth - expected) <= PRINTED

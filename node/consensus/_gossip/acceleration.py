@@ -52,7 +52,7 @@ class Chebyshev:
         self._steps += 1
         return result
 
-    def observe(self, spread: float, age: int) -> None:
+    def update_eigenvalue_estimate(self, spread: float, age: int) -> None:
         """Update the estimate of the weight matrix's second eigenvalue from the observed speed of
         convergence.
 

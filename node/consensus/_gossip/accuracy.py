@@ -81,14 +81,14 @@ class Scale:
         self.mass: Vector = weight * np.append((values - self._middle) / self._width, 1.0)
         self.tolerance = stopping["tolerance"] / (1.0 if stopping.get("relative") else self._width)
 
-    def estimate(self, mass: Vector) -> Vector | None:
+    def scaled_estimate(self, mass: Vector) -> Vector | None:
         """Return the agent's estimate of the mean of the rescaled inputs. The estimate is the weighted sum
         that the agent holds divided by the weight that it holds, or None if it holds no weight.
         """
         size = len(self._middle)
         return mass[:size] / mass[size] if mass[size] > 1e-280 else None
 
-    def restore(self, estimate: Vector) -> Vector:
+    def to_input_units(self, estimate: Vector) -> Vector:
         """Convert a scaled estimate to the unit of the inputs."""
         return self._middle + estimate * self._width
 
@@ -117,7 +117,7 @@ class SpreadTest:
         """Whether averaging is over, because the estimates have converged or stalled."""
         return self.state[3] or self.state[4] is not None
 
-    def decide(self, bounds: Vector | None) -> None:
+    def check_convergence(self, bounds: Vector | None) -> None:
         """Decide whether averaging has converged or stalled, given the range ``bounds`` of all agents'
         estimates.
 

@@ -69,11 +69,11 @@ class ArrayAverage:
             bounds = yield from flood_range(self._config, block, self._diameter)
             scale = Scale(self._config, block, bounds)
             test = SpreadTest(self._config, scale, self._agents)
-            yield from self._average(block, scale, test)
+            yield from self._average_block(block, scale, test)
             *_, converged, stalled = test.state
             self.converged, self.stalled = self.converged and converged, self.stalled or stalled
 
-    def _average(self, block: Vector, scale: Scale, test: SpreadTest) -> Generator[Say, Heard, None]:
+    def _average_block(self, block: Vector, scale: Scale, test: SpreadTest) -> Generator[Say, Heard, None]:
         """Overwrite ``block``, a slice of this agent's vector, with its average over all agents."""
         rules, schedule, length = self._config.rules, Schedule(self._config), max(1, self._diameter)
         mixer = MIXERS[rules["primitive"]](np.append(scale.mass, draw("probe", self._config.agent) - 0.5))
@@ -85,7 +85,7 @@ class ArrayAverage:
             shapes.optional(array_of(2, len(block))),
             shapes.reals(2),
         )
-        step, estimate, extra = 0, scale.estimate(mixer.mass), self._facts if not self.rounds else {}
+        step, estimate, extra = 0, scale.scaled_estimate(mixer.mass), self._facts if not self.rounds else {}
         while not test.ended:
             tested, bounds = block.copy(), enclose(estimate)
             high = low = float(mixer.mass[-1])
@@ -93,7 +93,7 @@ class ArrayAverage:
                 if step == rules["stopping"].get("max_rounds"):
                     return
                 before = mixer.mass
-                messages = mixer.send(schedule.targets(step), step)
+                messages = mixer.send(schedule.recipients_in_round(step), step)
                 heard = yield Say(
                     (next(iter(messages.values()), None) if broadcasts else None, bounds, (high, low)),
                     to={} if broadcasts else messages,
@@ -110,11 +110,11 @@ class ArrayAverage:
                 for _, _, probe in bodies.values():
                     high, low = max(high, probe[0]), min(low, probe[1])
                 step, self.rounds, extra = step + 1, self.rounds + 1, {}
-                if (estimate := scale.estimate(mixer.mass)) is not None:
-                    restored = scale.restore(estimate)
+                if (estimate := scale.scaled_estimate(mixer.mass)) is not None:
+                    restored = scale.to_input_units(estimate)
                     extra = {"residual": float(np.abs(restored - block).max())}
                     block[:] = restored
-            test.decide(bounds)
+            test.check_convergence(bounds)
             if chebyshev:
-                chebyshev.observe(high - low, length)
+                chebyshev.update_eigenvalue_estimate(high - low, length)
         block[:] = tested

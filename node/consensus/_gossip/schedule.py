@@ -29,7 +29,7 @@ class Schedule:
         graphs = ({self._edge(*edge) for edge in edges} for edges in self._rules.get("graphs", ()))
         self._sequence = [tuple(j for j in self._all if self._edge(j, self._me) in edges) for edges in graphs]
 
-    def targets(self, round_: int) -> tuple[AgentId, ...]:
+    def recipients_in_round(self, round_: int) -> tuple[AgentId, ...]:
         """Return the neighbours to which this agent sends in the given round, sorted by id."""
         if not self.varies or not self._all:
             return self._all

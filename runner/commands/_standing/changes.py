@@ -137,7 +137,7 @@ def _check(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> 
     for member, share in (new.fallback or {}).items():
         if member not in old.neighbours and any(share):
             raise UserError(f"fallback.{member}: a new member starts with 0; raise it once its agent runs")
-        if any(map(operator.gt, share, old.fallback_of(member))):
+        if any(map(operator.gt, share, old.fallback_share_of(member))):
             _require_report(
                 folder,
                 member,
@@ -151,7 +151,7 @@ def _check(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> 
 
 def _check_removal(folder: NetworkFolder, member: str) -> None:
     remedy = "If its device is disconnected for good, use --device-off"
-    if any(folder.network.config.fallback_of(member)):
+    if any(folder.network.config.fallback_share_of(member)):
         raise UserError(
             f"{member} has a fallback share, which its device may use even without a login. First set it to "
             f"0 with vicinal network share, and give {member} the new file. {remedy}"

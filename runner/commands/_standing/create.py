@@ -87,7 +87,7 @@ def _tls_files(name: str, address: Address, cert: Path | None, key: Path | None)
         return {}
     if cert is None and address.ca is None:
         authority = Authority(f"vicinal {name}", _CERTIFICATE_DAYS)
-        issued = authority.server(list(dict.fromkeys((address.host, *_LOOPBACK))))
+        issued = authority.issue_server_certificate(list(dict.fromkeys((address.host, *_LOOPBACK))))
         return {AUTHORITY: authority.certificate, CERTIFICATE: issued.certificate, KEY: issued.key}
     if cert is None:
         raise UserError("broker.ca is set: give the broker's --cert and --key, or remove it to generate all")

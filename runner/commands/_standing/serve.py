@@ -69,24 +69,24 @@ class _Broker:
         embedded._available(self._address.host, self._address.port)
         server = GuardedServer(self._address)
         try:
-            await server.start([binary, "-c", self._configure(server)], GOMAXPROCS=embedded._go_threads())
+            await server.start([binary, "-c", self._write_configuration(server)], GOMAXPROCS=embedded._go_threads())
             if not await _wait_for_log(server, _READY[self._program], 0):
-                raise BrokerError(f"{self._program} did not start; its log:\n{server.log_end}")
+                raise BrokerError(f"{self._program} did not start; its log:\n{server.log_tail}")
             self._report(
                 f"serving {self._describe()} at {self._folder.address} "
                 f"({self._program}, process {server.pid}, listening on {self._address.host})"
             )
             while not (server.ended.done() or server.unstored.done()):
                 await asyncio.wait({server.ended}, timeout=_POLL_FOLDER)
-                if self._reread() and not await self._reload(server):
-                    return f"it did not reload its configuration; its log:\n{server.log_end}"
+                if self._reread_folder() and not await self._reload(server):
+                    return f"it did not reload its configuration; its log:\n{server.log_tail}"
             if server.ended.done():
                 return server.ended.result()
             return f"it cannot store retained messages: {server.unstored.result()}"
         finally:
-            await server.end()
+            await server.stop_and_clean_up()
 
-    def _reread(self) -> bool:
+    def _reread_folder(self) -> bool:
         """Read the network folder again if it has changed. Return whether there is a new configuration."""
         version = file_version(self._folder.file)
         if version == self._version:
@@ -103,7 +103,7 @@ class _Broker:
         """Make the server apply the current users and permissions, and return whether it did."""
         if server.ended.done():
             return False
-        self._configure(server)
+        self._write_configuration(server)
         before = server.log.count(_RELOADED[self._program])
         # If the server has exited, ignore the error here. The wait for its log below detects the exit.
         with contextlib.suppress(ProcessLookupError):
@@ -112,7 +112,7 @@ class _Broker:
             self._report(f"reloaded {self._describe()}")
         return reloaded
 
-    def _configure(self, server: GuardedServer) -> str:
+    def _write_configuration(self, server: GuardedServer) -> str:
         """Write the configuration into the server's private directory, and return the main file's path."""
         files = self._folder.server_files(self._program, self._address.host, server.directory)
         for name, text in files.items():

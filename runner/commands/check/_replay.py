@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 def can_replay_exactly(run: RecordedRun) -> bool:
     """Return whether a replay on this machine must give the same bits as the run."""
     loaded, spec = run.whole, run.whole.spec
-    if run.free or loaded._stand_in is not None or not get_protocol_guarantees(loaded.family).deterministic:
+    if run.free or loaded._placeholder_mechanism is not None or not get_protocol_guarantees(loaded.family).deterministic:
         return False
     # The mechanism's guarantee does not cover other code that the scenario names, such as a utility class.
     covered = {spec.mechanism.name, spec.environment.kind, *loaded.family.plugin_hooks.protocols.values()}
-    if not covered.issuperset(loaded._own_classes()):
+    if not covered.issuperset(loaded._user_code_paths()):
         return False
     if run.loaded is not loaded or run.accounts.keys() != set(loaded.agents):
         return False

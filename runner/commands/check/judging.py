@@ -139,7 +139,7 @@ def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str,
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
         stored = unchecked(STORED_RESULT, "result.json is compared only if no other check fails")
-    elif evidence.whole._stand_in is not None:
+    elif evidence.whole._placeholder_mechanism is not None:
         stored = unchecked(STORED_RESULT, _NO_CODE)
     else:
         stored = check_stored_result(evidence)
@@ -179,7 +179,7 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
     try:
         yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
         yield distributed(evidence)
-        if evidence.whole._stand_in is not None:
+        if evidence.whole._placeholder_mechanism is not None:
             yield from (unchecked("outcome", _NO_CODE), accounts)
             return
         for law in verify_reported(evidence):

@@ -91,7 +91,7 @@ class _ProbeConnection:
     forged: int = 0
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def until(self, topic: str, payload: bytes) -> None:
+    async def wait_for_message(self, topic: str, payload: bytes) -> None:
         """Wait until this connection has received ``payload`` on ``topic``.
 
         Raises:
@@ -190,11 +190,11 @@ async def attempts(place: ProbeTarget, loaded: LoadedScenario, what: str) -> Che
             _speak(voice, place, loaded, f"own-{word}-{k}".encode())
         if witness is not None:
             for k, voice in enumerate(voices):
-                await witness.until(*_last(voice, place, f"own-{word}-{k}".encode()))
+                await witness.wait_for_message(*_last(voice, place, f"own-{word}-{k}".encode()))
         for k, voice in enumerate(voices):
             fence = (topics.status(place.run, _first(voice)), f"fence-{word}-{k}".encode())
             voice.transport.publish(*fence)
-            await voice.until(*fence)
+            await voice.wait_for_message(*fence)
         return _line(place, voices, witness, word, what)
 
 

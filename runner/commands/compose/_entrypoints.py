@@ -54,7 +54,7 @@ def set_up(project: Path, volumes: Path, owner: tuple[int, int], user: tuple[int
             raise UserError("containers of the previous run are still running; run `docker compose down`")
         return "a run is in progress and keeps its secrets"
     settings = SetupSettings.read(project)
-    loaded, plan = settings.load(project)
+    loaded, plan = settings.load_scenario_and_plan(project)
     guarantee.require(loaded, _print_warning)
     run = directory.new_run_id(str(loaded.spec.name))
     files = _secret_files(loaded, plan, run, settings.days)

@@ -59,7 +59,7 @@ class SetupSettings:
                 return cls(scenario, overrides, seed, hosts, days, layout)
         raise UserError(f"{project / FILE}: expected settings in format 1; {_REGENERATE}")
 
-    def load(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
+    def load_scenario_and_plan(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
         """Load the project's scenario and plan its deployment.
 
         Raises:

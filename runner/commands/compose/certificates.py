@@ -58,29 +58,29 @@ class Authority:
         start = now if now is not None else datetime.datetime.now(datetime.UTC)
         self._from, self._until = start - _SKEW, start + datetime.timedelta(days=days)
         self._key = ec.generate_private_key(ec.SECP256R1())
-        self._name = self._named(name)
-        usage = self._usage(key_cert_sign=True, crl_sign=True)
+        self._name = self._subject_name(name)
+        usage = self._key_usage(key_cert_sign=True, crl_sign=True)
         builder = (
-            self._begun(self._name, self._key)
+            self._certificate_builder(self._name, self._key)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
             .add_extension(usage, critical=True)
         )
         self._certificate = builder.sign(self._key, hashes.SHA256())
         self.certificate: bytes = self._certificate.public_bytes(serialization.Encoding.PEM)
 
-    def server(self, names: Sequence[str]) -> IssuedCertificate:
+    def issue_server_certificate(self, names: Sequence[str]) -> IssuedCertificate:
         """Issue a server certificate for these host names and IP addresses."""
         x509 = self._x509
-        alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
+        alternatives = x509.SubjectAlternativeName([self._alternative_name(name) for name in names])
         return self._issue(names[0], [x509.oid.ExtendedKeyUsageOID.SERVER_AUTH], alternatives)
 
-    def member(self, names: Sequence[str]) -> IssuedCertificate:
+    def issue_cluster_certificate(self, names: Sequence[str]) -> IssuedCertificate:
         """Issue a certificate for a server in a broker cluster, which acts as both TLS server and client."""
         x509, usage = self._x509, self._x509.oid.ExtendedKeyUsageOID
-        alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
+        alternatives = x509.SubjectAlternativeName([self._alternative_name(name) for name in names])
         return self._issue(names[0], [usage.SERVER_AUTH, usage.CLIENT_AUTH], alternatives)
 
-    def client(self, user: str) -> IssuedCertificate:
+    def issue_client_certificate(self, user: str) -> IssuedCertificate:
         """Issue a client certificate whose common name is the user name."""
         return self._issue(user, [self._x509.oid.ExtendedKeyUsageOID.CLIENT_AUTH])
 
@@ -94,9 +94,9 @@ class Authority:
         key = self._ec.generate_private_key(self._ec.SECP256R1())
         authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         builder = (
-            self._begun(self._named(name), key)
+            self._certificate_builder(self._subject_name(name), key)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(self._usage(digital_signature=True), critical=True)
+            .add_extension(self._key_usage(digital_signature=True), critical=True)
             .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
             .add_extension(authority, critical=False)
         )
@@ -111,7 +111,7 @@ class Authority:
             ),
         )
 
-    def _begun(self, name: x509.Name, key: EllipticCurvePrivateKey) -> x509.CertificateBuilder:
+    def _certificate_builder(self, name: x509.Name, key: EllipticCurvePrivateKey) -> x509.CertificateBuilder:
         extension = self._x509.SubjectKeyIdentifier.from_public_key(key.public_key())
         builder: x509.CertificateBuilder = self._x509.CertificateBuilder()
         return (
@@ -124,19 +124,19 @@ class Authority:
             .add_extension(extension, critical=False)
         )
 
-    def _named(self, name: str) -> x509.Name:
+    def _subject_name(self, name: str) -> x509.Name:
         # A common name is limited to 64 characters. Truncation is safe: TLS verifies the alternative names.
         common_name = self._x509.NameAttribute(self._x509.NameOID.COMMON_NAME, name[:64])
         subject: x509.Name = self._x509.Name([common_name])
         return subject
 
-    def _general(self, name: str) -> x509.GeneralName:
+    def _alternative_name(self, name: str) -> x509.GeneralName:
         try:
             return self._x509.IPAddress(ipaddress.ip_address(name))
         except ValueError:
             return self._x509.DNSName(name)
 
-    def _usage(self, **wanted: bool) -> x509.KeyUsage:
+    def _key_usage(self, **wanted: bool) -> x509.KeyUsage:
         kinds = (
             *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment"),
             *("key_agreement", "key_cert_sign", "crl_sign", "encipher_only", "decipher_only"),

@@ -56,7 +56,7 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTar
     if (wanted := loaded.spec.faults) is None:
         return None
     for k, event in enumerate(wanted.event):
-        if isinstance(event, Leave) or (isinstance(event, Crash) and event.seconds == math.inf):
+        if isinstance(event, Leave) or (isinstance(event, Crash) and event.downtime == math.inf):
             raise UserError(
                 f"faults.event[{k}]: a permanent {event.kind} is not supported in containers, where "
                 "the recorder waits for every agent's result; remove the event or use `vicinal run`"

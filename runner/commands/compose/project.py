@@ -222,7 +222,7 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
         raise UserError(f"days = {days}: expected 1 to 3650")
     _limits.require(loaded, _limits.Execution("containers"), warn)
     guarantee.require(loaded, warn)
-    packages = {name.partition(":")[0].partition(".")[0] for name in loaded._own_classes()}
+    packages = {name.partition(":")[0].partition(".")[0] for name in loaded._user_code_paths()}
     if packages - {"vicinal"} and not loaded.own_modules and images == IMAGES:
         raise UserError(
             "the scenario uses a custom class that is not defined in the scenario's directory; put "
@@ -250,13 +250,13 @@ def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
     # The broker's certificate must cover its service name, which other containers use, and localhost, which
     # its health check and clients outside the project use.
     names = [BROKER, "localhost", "127.0.0.1", "::1"]
-    broker = authority.member([*names, *SERVERS]) if plan.nats else authority.server(names)
+    broker = authority.issue_cluster_certificate([*names, *SERVERS]) if plan.nats else authority.issue_server_certificate(names)
     files = {"ca.pem": authority.certificate, "broker.pem": broker.certificate, "broker-key.pem": broker.key}
     if plan.harm is not None:
-        recorder = authority.server([RECORDER, "localhost"])
+        recorder = authority.issue_server_certificate([RECORDER, "localhost"])
         files |= {"recorder.pem": recorder.certificate, "recorder-key.pem": recorder.key}
     if plan.guest == "certificate":
-        guest = authority.client(GUEST)
+        guest = authority.issue_client_certificate(GUEST)
         files |= {"guest.pem": guest.certificate, "guest-key.pem": guest.key}
     return files
 

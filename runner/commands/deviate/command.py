@@ -141,7 +141,7 @@ def main(arguments: argparse.Namespace) -> int:
         sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
     else:
         show(report, out, Console(emoji=False))
-    return 0 if report.held_peaks_at_honesty else 1
+    return 0 if report.honesty_is_best_response else 1
 
 
 def _line(errors: Console) -> Callable[[str], None]:
@@ -290,9 +290,9 @@ def _row(report: DeviationReport, point: DeviationPoint) -> list[str]:
     return [
         f"{point.size:g}",
         _signed(sum(point.held.values())),
-        _signed(report.total(point.gains)),
+        _signed(report.total_gain(point.gains)),
         *naive,
-        _signed(report.total(point.gains, deviators=False)),
+        _signed(report.total_gain(point.gains, deviators=False)),
         ",".join(f"{x:.3g}" for x in got[:3]) + (",..." if len(got) > 3 else "") if got else "-",
         f"{sum(paid):.3g}" if paid else "-",
         "-" if ended.welfare is None else f"{ended.welfare:.5g}",
@@ -309,18 +309,18 @@ def verdicts(report: DeviationReport) -> list[str]:
     idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
     subject = "this size changes" if len(idle) == 1 else "these sizes change"
     lines = [f"no deviation: {subject} no report: {', '.join(idle)}"] if idle else []
-    if not report.lies and report.held_peaks_at_honesty:
+    if not report.effective_deviations and report.honesty_is_best_response:
         return [*lines, "no verdict:   every run was honest; try another size, strategy or agent"]
-    gain, agent, size = report.best_held
-    if not report.held_peaks_at_honesty:
+    gain, agent, size = report.best_unilateral_deviation
+    if not report.honesty_is_best_response:
         held = f"{agent} gains {gain:.4g} at size {size:g}: this is not an equilibrium"
     elif report.honest_size is None:
-        gain, size = max((p.held[i], p.size) for p in report.lies for i in report.agents)
+        gain, size = max((p.held[i], p.size) for p in report.effective_deviations for i in report.agents)
         held = f"no deviator gains; the smallest loss is {-gain:.4g}, at size {size:g}"
     else:
         held = f"no deviator gains at any of {'the other' if idle else 'these'} sizes; honesty is best"
     lines.append(f"others fixed: {held}")
-    known = [(total, p) for p in report.points if (total := report.total(p.gains)) is not None]
+    known = [(total, p) for p in report.points if (total := report.total_gain(p.gains)) is not None]
     if known:
         total, best = max(known, key=lambda pair: pair[0])
         lines.append(f"others learn: {_best(report, total, best)}")

@@ -105,27 +105,27 @@ class DeviationReport:
     points: tuple[DeviationPoint, ...]
 
     @property
-    def best_held(self) -> tuple[float, str, float]:
+    def best_unilateral_deviation(self) -> tuple[float, str, float]:
         """The most profitable deviation while the other agents keep their equilibrium messages, as a tuple
         (gain, deviating agent, size of the deviation).
         """
         return max((p.held[i], i, p.size) for p in self.points for i in self.agents)
 
     @property
-    def held_peaks_at_honesty(self) -> bool:
+    def honesty_is_best_response(self) -> bool:
         """Whether honesty is at least as profitable as every tested deviation, when the other agents'
         messages stay fixed.
         """
-        return self.best_held[0] <= EXACT * self.scale
+        return self.best_unilateral_deviation[0] <= EXACT * self.scale
 
     @property
-    def lies(self) -> tuple[DeviationPoint, ...]:
+    def effective_deviations(self) -> tuple[DeviationPoint, ...]:
         """The results of the trials in which deviating actually changed the agents' messages. Without such a
         trial, the experiment cannot tell whether honesty is best.
         """
         return tuple(point for point in self.points if point.changes_report)
 
-    def total(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
+    def total_gain(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
         """Return the total payoff gain of the deviating agents, or of the honest agents if ``deviators`` is
         false. Return None if ``gains`` is empty.
         """
@@ -135,11 +135,11 @@ class DeviationReport:
 
     def as_dict(self) -> dict[str, object]:
         """Return the experiment's results as a JSON-serialisable dict."""
-        gain, agent, size = self.best_held
+        gain, agent, size = self.best_unilateral_deviation
         return {
             **asdict(self),
-            "held_peaks_at_honesty": self.held_peaks_at_honesty,
-            "changes_report": bool(self.lies),
+            "held_peaks_at_honesty": self.honesty_is_best_response,
+            "changes_report": bool(self.effective_deviations),
             "best_held": {"gain": gain, "agent": agent, "size": size},
         }
 

@@ -41,8 +41,8 @@ def draw(report: DeviationReport, path: Path) -> None:
     """
     sizes = [p.size for p in report.points]
     held = [math.fsum(p.held.values()) for p in report.points]
-    learn = [_or_nan(report.total(p.gains)) for p in report.points]
-    others = [_or_nan(report.total(p.gains, deviators=False)) for p in report.points]
+    learn = [_or_nan(report.total_gain(p.gains)) for p in report.points]
+    others = [_or_nan(report.total_gain(p.gains, deviators=False)) for p in report.points]
     rest = [p.learning.rest for p in report.points]
     naive = [math.fsum(p.naive.values()) for p in report.points] if report.naive else []
     with page(path, (WIDTH, 5.6)) as figure:

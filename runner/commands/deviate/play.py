@@ -322,7 +322,7 @@ def _judged(
     environment, game = stage.loaded.environment, stage.loaded.game()
     columns = zip(*([x.tolist() for x, _ in row] for row in rows.values()), strict=True)
     allocations = [dict(zip(rows, column, strict=True)) for column in columns]
-    worth_of = [environment.worth(game, amounts) for amounts in allocations]
+    worth_of = [environment.utilities_of_allocation(game, amounts) for amounts in allocations]
     values = {i: [worth[i] for worth in worth_of] for i in rows}
     taxes = {i: math.fsum(tax for _, tax in row) / len(row) for i, row in rows.items()}
     worth = {i: math.fsum(row) / len(row) for i, row in values.items()}

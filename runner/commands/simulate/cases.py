@@ -105,22 +105,22 @@ class SimulationCase:
     slow: tuple[float, float] | None = None
 
     @property
-    def quiet(self) -> float:
+    def last_fault_end(self) -> float:
         """The simulated time at which the last fault ends. Slowed-down agents are ignored, because they stay
         slow for the whole run.
         """
         return max(self.faults.until or 0.0, _end(self.events))
 
-    def bound(self, finale_at: float | None = None) -> float:
+    def liveness_deadline(self, finale_at: float | None = None) -> float:
         """Return the simulated time by which every agent must have finished and left the network. A run that
         takes longer violates liveness.
 
         Args:
             finale_at: the time at which the ``finale`` events began, or None if they have not.
         """
-        reference, free = self.instance.reference(), self.instance.free
+        reference, free = self.instance.reference_run(), self.instance.is_asynchronous
         slowest = fate_of(self.faults, self.events, free=free).slowest
-        quiet = self.quiet if finale_at is None else max(self.quiet, finale_at + _end(self.finale))
+        quiet = self.last_fault_end if finale_at is None else max(self.last_fault_end, finale_at + _end(self.finale))
         playing = 2 * reference.rounds * slowest
         if free:
             playing = CALM * reference.seconds * max(self.faults.slow.values(), default=1.0)
@@ -133,7 +133,7 @@ class SimulationCase:
             playing += BUSY * reference.rounds * turns(self.instance) * Machine(self.seed, *self.slow).mean
         return quiet + WAVES * (RESEND + 2 * slowest) + LINGER + playing
 
-    def machine(self) -> Machine | None:
+    def create_cpu_model(self) -> Machine | None:
         """Create the model of the slow machine that the agents share, or return None if computing takes no
         simulated time in this case.
         """
@@ -166,7 +166,7 @@ class SimulationCase:
             "finale": [event.model_dump(mode="json") for event in self.finale],
         }
 
-    def text(self) -> str:
+    def format_parameters(self) -> str:
         """Format the case's parameters as readable lines."""
         drawn = self.describe()
         del drawn["events"], drawn["finale"]
@@ -213,7 +213,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     # asynchronous run ends; the simulator cannot predict that end, so it cannot avoid such timing.
     exits = exits and not (
         members
-        or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
+        or (chosen.is_asynchronous and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
     )
     case = SimulationCase(
         seed,
@@ -231,7 +231,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
         spares=not members,
         members=members,
     )
-    return case if scenarios or chosen.free else _on_some_machine(case)
+    return case if scenarios or chosen.is_asynchronous else _on_some_machine(case)
 
 
 def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
@@ -239,7 +239,7 @@ def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
     permanently, or if agents are configured to continue without silent neighbours.
     """
     return any(part.on_down == "continue" for part in chosen.parts.values()) or any(
-        isinstance(event, Leave | Join) or (isinstance(event, Crash) and event.seconds == math.inf)
+        isinstance(event, Leave | Join) or (isinstance(event, Crash) and event.downtime == math.inf)
         for event in events
     )
 
@@ -295,7 +295,7 @@ def _draw_members(seed: int) -> SimulationCase:
         i: replace(chosen.parts[i], on_down="continue" if goes_on else "wait", grace=grace) for i in agents
     }
     playing = SimulationInstance(
-        f"{chosen.name}/members", parts, chosen.workload, chosen.protocol, chosen.reference()
+        f"{chosen.name}/members", parts, chosen.workload, chosen.protocol, chosen.reference_run()
     )
     edges = [(i, j) for i in agents for j in parts[i].hears]
     faults = _faults(rng, chosen, seed)
@@ -404,8 +404,8 @@ def _faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> Faults
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
     # Estimate a round's duration as the longest message delay, plus one or two retransmissions if messages
     # can be lost.
-    reference = chosen.reference()
-    expected = reference.seconds * (1.0 + loss) if chosen.free else reference.rounds * (0.02 + 0.3 * loss)
+    reference = chosen.reference_run()
+    expected = reference.seconds * (1.0 + loss) if chosen.is_asynchronous else reference.rounds * (0.02 + 0.3 * loss)
     end = round(expected * rng.uniform(0.3, 2.0), 3)
     maybe: Callable[..., Any] = lambda *choices: rng.choice(choices)  # noqa: E731
     agents = sorted(chosen.parts)

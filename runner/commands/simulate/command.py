@@ -45,7 +45,7 @@ def main(arguments: argparse.Namespace) -> int:
             count.advance(f"{len(tally.failed)} failed" if tally.failed else "")
             if arguments.json or not (arguments.trace or verdict.violations):
                 continue
-            with count.aside():
+            with count.hidden_bar():
                 if arguments.trace:
                     sys.stdout.write(f"seed {verdict.seed}\n{verdict.drawn}\n  trace {verdict.trace}\n")
                 if verdict.violations:
@@ -104,7 +104,7 @@ def _seed(verdict: SeedResult) -> int:
 def _load(source: str, overrides: Sequence[str]) -> LoadedScenario:
     loaded = given.load(source, overrides)
     spec = loaded.spec
-    if spec.faults is not None and spec.faults.until is None and spec.faults.lasting:
+    if spec.faults is not None and spec.faults.until is None and spec.faults.has_random_link_faults:
         raise UserError(
             f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"
         )

@@ -44,8 +44,8 @@ class FreeWatch(Watch):
             # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
             # cannot parse a reply if it has forgotten the message that it sent.
             self.expected_drops = self.expected_drops | {"body"}
-        self._parts, self._promises = case.instance.parts, case.instance.promises
-        self._diameter = case.instance.reference().diameter
+        self._parts, self._promises = case.instance.parts, case.instance.guarantee_check
+        self._diameter = case.instance.reference_run().diameter
         self._rules = next(iter(self._parts.values())).contract
         workload = case.instance.workload
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
@@ -59,12 +59,12 @@ class FreeWatch(Watch):
         # termination protocol, the agent's convergence flag or current estimate).
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
-    def _check(self, agent: Agent, before: Position | None, where: str) -> None:
+    def _check_step(self, agent: Agent, before: Position | None, where: str) -> None:
         say = agent.conversation.saying
         if before is not None and before[1:3] == (agent.incarnation, agent.epoch) and before[3] > agent.round:
-            self.violate(f"{where}: was in tick {before[3]} before")
+            self.record_violation(f"{where}: was in tick {before[3]} before")
         if len(agent.conversation.kept) > 1:
-            self.violate(f"{where}: keeps {len(agent.conversation.kept)} messages")
+            self.record_violation(f"{where}: keeps {len(agent.conversation.kept)} messages")
         if say is None:
             return
         if (say := self._unwrap(self._parts[agent.id], say)) is None:
@@ -77,20 +77,20 @@ class FreeWatch(Watch):
             noted.pop()
         tag = say.body[1][0]
         if noted and not noted[-1][1] <= tag <= noted[-1][1] + 1:
-            self.violate(f"{where}: goes from round {noted[-1][1]} of the stopping rule to {tag}")
+            self.record_violation(f"{where}: goes from round {noted[-1][1]} of the stopping rule to {tag}")
         noted.append((agent.round, tag, None if say.snapshot is None else say.snapshot[2]))
         if self._invariant is not None and (wrong := self._invariant(self._parts[agent.id], say)):
-            self.violate(f"{where}: {wrong}")
+            self.record_violation(f"{where}: {wrong}")
 
-    def _result(self, agent: Agent, where: str) -> None:
+    def _check_result(self, agent: Agent, where: str) -> None:
         result = agent.result
         if not result.satisfied or result.stopped is None:
-            self.violate(f"{where}: ended without the stopping rule")
+            self.record_violation(f"{where}: ended without the stopping rule")
             return
         if agent.epoch not in self._opaque:
-            self._early(agent.epoch, result.stopped, where)
+            self._check_not_stopped_early(agent.epoch, result.stopped, where)
 
-    def _early(self, epoch: int, stopped: int, where: str) -> None:
+    def _check_not_stopped_early(self, epoch: int, stopped: int, where: str) -> None:
         """Record a violation if the agents stopped before the stopping condition held."""
         stopping = self._rules.get("stopping", {})
         if self._windows:
@@ -104,12 +104,12 @@ class FreeWatch(Watch):
             newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
             if len(estimates) < len(self._parts):
-                self.violate(
+                self.record_violation(
                     f"{where}: early stop: in round {start} of the stopping rule an agent had no estimate"
                 )
             elif max(estimates) - min(estimates) > limit:
                 apart = max(estimates) - min(estimates)
-                self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
+                self.record_violation(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
         # Check that all agents had converged in the rounds that justified the stop. Termination detection
         # requires `_extra + 1` consecutive rounds in which all agents have converged. Information takes
@@ -120,17 +120,17 @@ class FreeWatch(Watch):
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
             if late:
-                self.violate(
+                self.record_violation(
                     f"{where}: early stop: in round {round_} of the stopping rule {late[0]} had not converged"
                 )
 
     def _of(self, epoch: int, agent: AgentId, round_: int) -> list[object]:
         return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
 
-    def at_the_end(self, world: World) -> None:
+    def check_final_state(self, world: World) -> None:
         """Check the invariants that apply at the end of every simulated run. Then check the results against
         the mechanism's guarantees.
         """
-        super().at_the_end(world)
+        super().check_final_state(world)
         for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
-            self.violate(f"at the end: {broken}")
+            self.record_violation(f"at the end: {broken}")

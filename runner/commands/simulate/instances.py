@@ -79,24 +79,24 @@ class SimulationInstance:
     _words: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
 
     @property
-    def promises(self) -> simulated_run.Check:
+    def guarantee_check(self) -> simulated_run.Check:
         """The function that checks a run against the mechanism's guarantees. It takes the agents'
         configurations, results and telemetry, and describes each violated guarantee.
         """
         return self.workload.promises or simulated_run.lawful
 
     @property
-    def free(self) -> bool:
+    def is_asynchronous(self) -> bool:
         """Whether the agents run asynchronously."""
         return any(part.free for part in self.parts.values())
 
-    def reference(self) -> Reference:
+    def reference_run(self) -> Reference:
         """Return the fault-free reference run, computing it on first use."""
         if self._reference is None:
-            self._reference = self._when_calm() if self.free else self._in_lockstep()
+            self._reference = self._run_async_reference() if self.is_asynchronous else self._run_lockstep_reference()
         return self._reference
 
-    def words(self, epoch: int) -> Mapping[AgentId, list[int]]:
+    def message_hashes(self, epoch: int) -> Mapping[AgentId, list[int]]:
         """Return the hashes of the messages that each agent sends in a fault-free run.
 
         The messages may depend on ``epoch``, which increases each time the agents restart the computation.
@@ -104,10 +104,10 @@ class SimulationInstance:
         """
         if epoch not in self._words:
             parts = {i: replace(part, epoch=epoch) for i, part in self.parts.items()}
-            self._words[epoch] = replace(self, parts=parts, _reference=None, _words={}).reference().words
+            self._words[epoch] = replace(self, parts=parts, _reference=None, _words={}).reference_run().words
         return self._words[epoch]
 
-    def _in_lockstep(self) -> Reference:
+    def _run_lockstep_reference(self) -> Reference:
         words: dict[AgentId, list[int]] = {i: [] for i in self.parts}
         records: list[dict[AgentId, Mapping[str, float]]] = []
 
@@ -120,21 +120,21 @@ class SimulationInstance:
         hears = {i: part.hears for i, part in self.parts.items()}
         try:
             end = lockstep.run(protocols, hears, observe)
-            broken = list(self.promises(self.parts, end.results, records))
+            broken = list(self.guarantee_check(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
         except Exception as error:  # report any exception in the fault-free run as a violated guarantee
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
         return Reference(results, rounds, words, broken, simulated_run.diameter(self.parts))
 
-    def _when_calm(self) -> Reference:
+    def _run_async_reference(self) -> Reference:
         world = World(self.parts, self.protocol, seed=0)
         world.start()
         results: dict[AgentId, Any] = {}
         try:
             world.run(CALM_LIMIT)
             results = {i: agent.result for i, agent in world.agents.items()}
-            broken = list(self.promises(self.parts, results, []))
+            broken = list(self.guarantee_check(self.parts, results, []))
         except Exception as error:
             broken = [f"{type(error).__name__}: {error}"]
         ticks = max(agent.round + 1 for agent in world.agents.values())

@@ -45,7 +45,7 @@ class MembersWatch(Watch):
         if case.store in ("torn", "full"):
             self.expected_drops = self.expected_drops | {"body"}
         self._instance = case.instance
-        self._free = case.instance.free
+        self._free = case.instance.is_asynchronous
         # This records which neighbours each agent considers present, separately for each attempt at the
         # computation (epoch).
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
@@ -60,7 +60,7 @@ class MembersWatch(Watch):
         if kind == "amnesia":
             self._forgot.add(name)
 
-    def _check(self, agent: Agent, before: Position | None, where: str) -> None:
+    def _check_step(self, agent: Agent, before: Position | None, where: str) -> None:
         if not agent.conversation.finished:
             self._accounts.pop(agent.id, None)  # the agent resumed, so its final report is outdated
         if agent.state is JOINING or agent.conversation.saying is None:
@@ -69,35 +69,35 @@ class MembersWatch(Watch):
         peers = noted.setdefault(agent.id, agent.peers)
         if peers != agent.peers:
             if agent.id not in self._forgot:
-                self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
+                self.record_violation(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
             # Record the agent's new neighbours. Within one attempt at the computation (epoch), an agent's
             # neighbours may change only if the agent lost its state and rejoined.
             noted[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
-            self.violate(f"{where}: was in epoch {before[2]} before")
+            self.record_violation(f"{where}: was in epoch {before[2]} before")
 
-    def _result(self, agent: Agent, where: str) -> None:
+    def _check_result(self, agent: Agent, where: str) -> None:
         self._accounts[agent.id] = dict(describe(agent))
         if self._free:
             return  # the method at_the_end checks the results of asynchronous runs
-        reference = self._of(self._together(agent, where)).reference()
+        reference = self._of(self._component_configs(agent, where)).reference_run()
         if not reference.results:
             why, stranded = reference.broken[0], agent.conversation.stranded
             if not why.startswith("TooFew: ") or stranded != f"agent {agent.id}: {why.partition(': ')[2]}":
-                self.violate(f"{where}: ended with {stranded or 'a result'}, but in lockstep {why}")
+                self.record_violation(f"{where}: ended with {stranded or 'a result'}, but in lockstep {why}")
             return
         if agent.conversation.stranded is not None:
-            self.violate(f"{where}: ended without a result: {agent.conversation.stranded}")
+            self.record_violation(f"{where}: ended without a result: {agent.conversation.stranded}")
             return
         for broken in reference.broken:
-            self.violate(f"{where}: its component fails even in lockstep: {broken}")
+            self.record_violation(f"{where}: its component fails even in lockstep: {broken}")
         if agent.round + 1 != reference.rounds:
-            self.violate(f"{where}: stopped; in lockstep all stop in round {reference.rounds - 1}")
+            self.record_violation(f"{where}: stopped; in lockstep all stop in round {reference.rounds - 1}")
         expected = reference.results[agent.id]
         if same_bits(agent.result) != same_bits(expected):
-            self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
+            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
-    def _together(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
+    def _component_configs(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
         """Return the configurations of the agents in the same connected component as ``agent``.
 
         The search follows the neighbours that each agent considers present. It uses the attempt at the
@@ -112,12 +112,12 @@ class MembersWatch(Watch):
                 continue
             peers = noted.get(i)
             if peers is None:
-                self.violate(f"{where}: has a result, but {i} never took part in that epoch")
+                self.record_violation(f"{where}: has a result, but {i} never took part in that epoch")
                 peers = ()
             group[i] = among(self._instance.parts[i], peers)
             for j in peers:
                 if i not in noted.get(j, (i,)):
-                    self.violate(f"{where}: {i} counted {j} as present, but {j} counted {i} as absent")
+                    self.record_violation(f"{where}: {i} counted {j} as present, but {j} counted {i} as absent")
                 fringe.append(j)
         return dict(sorted(group.items()))
 
@@ -130,44 +130,44 @@ class MembersWatch(Watch):
             )
         return self._references[key]
 
-    def whole(self, world: World) -> bool:
+    def all_finished_and_connected(self, world: World) -> bool:
         """Return whether all agents have finished and none considers a surviving neighbour absent."""
-        return world.all_gone() and all(
+        return world.all_finished() and all(
             j in world.lost or j in agent.peers
             for i, agent in world.agents.items()
             for j in self._instance.parts[i].hears
         )
 
-    def at_the_end(self, world: World) -> None:
+    def check_final_state(self, world: World) -> None:
         """Check that all agents finished and that their final reports are consistent."""
         for name, agent in world.agents.items():
             if odd := set(agent.rejected) - self.expected_drops:
-                self.violate(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
+                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
             if not agent.conversation.finished:
-                self.violate(f"agent {name} has left without having finished")
-        if (wrong := world.contradiction()) is not None:
-            self.violate(f"at the end: {wrong}")
+                self.record_violation(f"agent {name} has left without having finished")
+        if (wrong := world.describe_disagreement()) is not None:
+            self.record_violation(f"at the end: {wrong}")
         links = {(i, j) for i, part in self._instance.parts.items() for j in part.hears}
         try:
             components_of(current(self._accounts, world.lost), links, free=self._free)
         except RunFailed as error:
-            self.violate(f"at the end, according to the final reports: {error}")
+            self.record_violation(f"at the end, according to the final reports: {error}")
         if self._free:
             for group in components(world):
-                self._promised({i: world.agents[i] for i in group})
+                self._check_guarantees({i: world.agents[i] for i in group})
 
-    def _promised(self, agents: Mapping[AgentId, Agent]) -> None:
+    def _check_guarantees(self, agents: Mapping[AgentId, Agent]) -> None:
         parts = {i: among(self._instance.parts[i], agent.peers) for i, agent in agents.items()}
         stranded = [i for i, agent in agents.items() if agent.conversation.stranded is not None]
         if stranded:
             if len(stranded) < len(agents) or len(agents) > 2:
-                self.violate(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
+                self.record_violation(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
             return
         if set().union(*(agent.peers for agent in agents.values())) - set(agents):
             # The component's outcome cannot be checked, because some agents that computed it are gone.
             return
-        for broken in self._instance.promises(parts, {i: a.result for i, a in agents.items()}, []):
-            self.violate(f"at the end, in the component of {', '.join(agents)}: {broken}")
+        for broken in self._instance.guarantee_check(parts, {i: a.result for i, a in agents.items()}, []):
+            self.record_violation(f"at the end, in the component of {', '.join(agents)}: {broken}")
 
 
 def among(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:

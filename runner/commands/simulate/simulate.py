@@ -83,12 +83,12 @@ def simulate(
         make_agent: the driver class or factory.
         trace: called with every line of the trace.
     """
-    reference = case.instance.reference()
+    reference = case.instance.reference_run()
     started = time.process_time()
     watch = _watch(case, trace)
     for broken in reference.broken:
         watch.violations.append(f"fails even in lockstep: {broken}")
-    bound, ended, epochs = case.bound(), 0.0, 0
+    bound, ended, epochs = case.liveness_deadline(), 0.0, 0
     stores = Stores(case.store, case.seed)
     collecting = gc.isenabled()
     # Pause garbage collection for speed: a run allocates millions of small objects but few reference cycles.
@@ -99,20 +99,20 @@ def simulate(
             try:
                 world.start(case.events)
                 world.run(bound, lambda: watch.finished_at is not None)
-                bound = case.bound(world.network.now)
-                world.strike(case.finale)
+                bound = case.liveness_deadline(world.network.now)
+                world.schedule_faults(case.finale)
                 world.run(bound)
-                watch.at_the_end(world)
+                watch.check_final_state(world)
                 if case.lossless:
                     _few_copies(world, watch)
-                if isinstance(watch, MembersWatch) and not watch.whole(world):
+                if isinstance(watch, MembersWatch) and not watch.all_finished_and_connected(world):
                     # The agents finished with correct results, but faults split them into groups that
                     # consider each other absent. The faults are now over, so keep simulating to check that
                     # the groups merge again.
-                    world.run(bound, partial(watch.whole, world))
-                    watch.at_the_end(world)
+                    world.run(bound, partial(watch.all_finished_and_connected, world))
+                    watch.check_final_state(world)
             except Stalled as error:
-                watch.violations.append(f"liveness: {error}; faults ceased at {case.quiet:.3f} s")
+                watch.violations.append(f"liveness: {error}; faults ceased at {case.last_fault_end:.3f} s")
             except Violated:
                 pass
             ended, epochs = world.network.now, max((a.epoch for a in world.agents.values()), default=0)
@@ -128,10 +128,10 @@ def simulate(
         seed=case.seed,
         instance=case.instance.name,
         violations=watch.violations,
-        drawn=case.text(),
-        trace=watch.digest(),
+        drawn=case.format_parameters(),
+        trace=watch.trace_hash(),
         ended=ended,
-        quiet=case.quiet,
+        quiet=case.last_fault_end,
         bound=bound,
         rounds=reference.rounds,
         steps=watch.steps,
@@ -144,11 +144,11 @@ def simulate(
 def _watch(case: SimulationCase, trace: Callable[[str], None] | None) -> Watch:
     if case.members:
         return MembersWatch(case, trace)
-    return FreeWatch(case, trace) if case.instance.free else RoundsWatch(case, trace)
+    return FreeWatch(case, trace) if case.instance.is_asynchronous else RoundsWatch(case, trace)
 
 
 def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Callable[..., Agent]) -> World:
-    reference, free = case.instance.reference(), case.instance.free
+    reference, free = case.instance.reference_run(), case.instance.is_asynchronous
     world = World(
         slowed(case.instance.parts, case.faults),
         case.instance.protocol,
@@ -162,7 +162,7 @@ def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Calla
         prompt=case.prompt,
         may_forget=(lambda name: _before_the_end(world, reference)) if case.spares and not free else None,
         make_agent=make_agent,
-        machine=case.machine(),
+        machine=case.create_cpu_model(),
     )
     watch.attach(world)
     return world
@@ -177,7 +177,7 @@ def _few_copies(world: World, watch: Watch) -> None:
     )
     links = sum(len(agent.peers) for agent in world.agents.values())
     if copies > COPIES * sent + links:
-        watch.violate(f"{copies} retransmissions for {sent} messages, although none was lost")
+        watch.record_violation(f"{copies} retransmissions for {sent} messages, although none was lost")
 
 
 def _before_the_end(world: World, reference: Reference) -> bool:

@@ -66,7 +66,7 @@ class Watch(abc.ABC):
         """Set the simulated world to check."""
         self._world = world
 
-    def digest(self) -> str:
+    def trace_hash(self) -> str:
         """Return the SHA-256 hash of all deliveries and state changes, in order."""
         return self._hash.hexdigest()
 
@@ -91,9 +91,9 @@ class Watch(abc.ABC):
         if self._trace is not None:
             self._trace(line)
         where = f"{now:.3f} s, agent {agent.id}, epoch {at[2]}, round {at[3]}"
-        self._check(agent, before, where)
+        self._check_step(agent, before, where)
         if agent.state in (LINGERING, GONE) and agent.conversation.finished:
-            self._result(agent, where)
+            self._check_result(agent, where)
             if self.finished_at is None:
                 self.finished_at = now
 
@@ -109,14 +109,14 @@ class Watch(abc.ABC):
 
     # -- Invariants --
 
-    def violate(self, text: str) -> None:
+    def record_violation(self, text: str) -> None:
         """Record a violation, and abort the run if there are too many."""
         self.violations.append(text)
         if len(self.violations) >= ENOUGH:
             raise Violated
 
     @abc.abstractmethod
-    def _check(self, agent: Agent, before: Position | None, where: str) -> None:
+    def _check_step(self, agent: Agent, before: Position | None, where: str) -> None:
         """Check the invariants after an agent has made progress or restarted.
 
         This is called when the agent's lifecycle state or round changes, when its process restarts (a new
@@ -124,17 +124,17 @@ class Watch(abc.ABC):
         """
 
     @abc.abstractmethod
-    def _result(self, agent: Agent, where: str) -> None:
+    def _check_result(self, agent: Agent, where: str) -> None:
         """Check the result of an agent that has finished."""
 
-    def at_the_end(self, world: World) -> None:
+    def check_final_state(self, world: World) -> None:
         """Check the invariants that must hold once every agent has finished and left the network."""
         epochs = {agent.epoch for agent in world.agents.values()}
         if len(epochs) != 1:
-            self.violate(f"the agents stopped in epochs {sorted(epochs)}")
+            self.record_violation(f"the agents stopped in epochs {sorted(epochs)}")
         for name, agent in world.agents.items():
             if odd := set(agent.rejected) - self.expected_drops:
-                self.violate(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
+                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
 
 
 class RoundsWatch(Watch):
@@ -147,27 +147,27 @@ class RoundsWatch(Watch):
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         self._instance = case.instance
-        self._reference: Reference = case.instance.reference()
+        self._reference: Reference = case.instance.reference_run()
         self._exact = case.store not in ("torn", "full")
         self._peers = {i: sorted({*p.hears, *p.heard_by}) for i, p in case.instance.parts.items()}
 
-    def _check(self, agent: Agent, before: Position | None, where: str) -> None:
+    def _check_step(self, agent: Agent, before: Position | None, where: str) -> None:
         words, conversation = self._reference.words[agent.id], agent.conversation
         if agent.round >= len(words):
-            self.violate(f"{where}: continues after the last round, {len(words) - 1}")
+            self.record_violation(f"{where}: continues after the last round, {len(words) - 1}")
         elif conversation.saying is not None and not self._due(agent, hash_of(conversation.saying)):
-            self.violate(f"{where}: sends a different message than in lockstep")
+            self.record_violation(f"{where}: sends a different message than in lockstep")
         if len(conversation.kept) > 2:
-            self.violate(f"{where}: keeps the messages of {len(conversation.kept)} rounds")
+            self.record_violation(f"{where}: keeps the messages of {len(conversation.kept)} rounds")
         if before is not None:
             same_life = before[1] == agent.incarnation
             if (same_life or (self._exact and before[2] == agent.epoch)) and before[2:] > (
                 agent.epoch,
                 agent.round,
             ):
-                self.violate(f"{where}: was in epoch {before[2]}, round {before[3]} before")
+                self.record_violation(f"{where}: was in epoch {before[2]}, round {before[3]} before")
         if agent.state is not JOINING:
-            self._near(agent, where)
+            self._check_neighbour_rounds(agent, where)
 
     def _due(self, agent: Agent, said: int) -> bool:
         if said == self._reference.words[agent.id][agent.round]:
@@ -175,9 +175,9 @@ class RoundsWatch(Watch):
         # A message may legitimately change after the computation restarts, because cryptographic commitments
         # then use new nonces. So compare the message with the one from a fault-free run that uses the same
         # restart number (epoch).
-        return agent.epoch > 0 and said == self._instance.words(agent.epoch)[agent.id][agent.round]
+        return agent.epoch > 0 and said == self._instance.message_hashes(agent.epoch)[agent.id][agent.round]
 
-    def _near(self, agent: Agent, where: str) -> None:
+    def _check_neighbour_rounds(self, agent: Agent, where: str) -> None:
         assert self._world is not None
         if not self._exact:
             # An agent that lost its saved state may be several rounds behind its neighbours until the
@@ -188,21 +188,21 @@ class RoundsWatch(Watch):
             if life is None or life.agent.state is JOINING or life.agent.epoch != agent.epoch:
                 continue
             if abs(life.agent.round - agent.round) > 1:
-                self.violate(f"{where}: neighbour {j} is in round {life.agent.round}")
+                self.record_violation(f"{where}: neighbour {j} is in round {life.agent.round}")
 
-    def _result(self, agent: Agent, where: str) -> None:
+    def _check_result(self, agent: Agent, where: str) -> None:
         if agent.round + 1 != self._reference.rounds:
-            self.violate(f"{where}: stopped; in lockstep all stop in round {self._reference.rounds - 1}")
+            self.record_violation(f"{where}: stopped; in lockstep all stop in round {self._reference.rounds - 1}")
         expected = self._reference.results[agent.id]
         if same_bits(agent.result) != same_bits(expected):
-            self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
+            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
-    def at_the_end(self, world: World) -> None:
+    def check_final_state(self, world: World) -> None:
         """Run the common final checks and verify that all agents stopped in the same round."""
-        super().at_the_end(world)
+        super().check_final_state(world)
         rounds = {agent.round for agent in world.agents.values()}
         if len(rounds) != 1:
-            self.violate(f"the agents stopped in rounds {sorted(rounds)}")
+            self.record_violation(f"the agents stopped in rounds {sorted(rounds)}")
 
 
 def same_bits(value: object) -> str:

@@ -184,8 +184,8 @@ def plot_sweep(
     title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
     try:
         look = canvas.look_of(width, font, font_size, headline=headline)
-        with canvas.matplotlib_or_say().rc_context(look.style):
-            figure = canvas.blank((look.width, look.height * (1.4 + 2.0 * len(shown))))
+        with canvas.matplotlib_or_say().rc_context(look.rc_params):
+            figure = canvas.blank((look.width, look.height_factor * (1.4 + 2.0 * len(shown))))
             _draw_panels(figure, title if headline else None, summary, keys, shown, interval)
             if out is not None:
                 canvas.save(figure, out, look.dpi)

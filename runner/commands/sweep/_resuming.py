@@ -60,7 +60,7 @@ def default_directory(
         except UserError:
             continue  # Skip an unreadable sweep.json, so that it cannot block a different sweep.
         former: SweepIdentity = {**current, "scenario": stored["text"]}
-        named = {f"{name.partition(':')[0]}.py" for name in loaded._own_classes()}
+        named = {f"{name.partition(':')[0]}.py" for name in loaded._user_code_paths()}
         if not stored.get("includes_imports") or stored["modules"] == current["modules"]:
             former["modules"] = {name: digest for name, digest in current["modules"].items() if name in named}
         former_name = name_of(loaded, former, grid, seeds)

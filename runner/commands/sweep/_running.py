@@ -61,7 +61,7 @@ class PreparedSweep:
                     journal.add(cell, row)
                     failed += row["error"] is not None
                     advance(f"{failed} failed" if failed else "")
-            rows, path = list(journal.rows(cells, self.grid)), journal.write(cells, self.grid)
+            rows, path = list(journal.rows(cells, self.grid)), journal.write_parquet(cells, self.grid)
         if plan.counts_steps and any(row.get("steps") is not None for row in rows):
             warn(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
         return rows, path

@@ -72,7 +72,7 @@ def _draw_panels(
         axes.grid(axis="y", color=FAINT, linewidth=0.6)
         axes.set_axisbelow(True)
         if not shown:
-            axes.text(0.5, 0.5, f"no run has {metric}", transform=axes.transAxes, ha="center")
+            axes.format_parameters(0.5, 0.5, f"no run has {metric}", transform=axes.transAxes, ha="center")
         elif _wide([e["metrics"][metric] for e in summary]):
             axes.set_yscale("log")
     figure.align_ylabels()

@@ -182,12 +182,12 @@ class FinishedCells:
                 f"{where}: another sweep is using this directory; wait for it or choose another --out"
             ) from None
         if manifest.is_file():
-            self._compare(manifest)
+            self._require_same_settings(manifest)
         with complete(manifest) as temporary:
             temporary.write_bytes(json.dumps({**self._what, **self._asked}, indent=2).encode() + b"\n")
         self._read()
 
-    def _compare(self, manifest: Path) -> None:
+    def _require_same_settings(self, manifest: Path) -> None:
         before, hint = _read_manifest(manifest), ""
         if before["format"] == 1 and before["text"] == self._what.get("text"):
             before["scenario"] = self._what["scenario"]
@@ -231,7 +231,7 @@ class FinishedCells:
             if (row := self.done.get(cell)) is not None:
                 yield {"cell": number, **{k: values[k][v] for k, v in cell.values}, "seed": cell.seed, **row}
 
-    def write(self, cells: Sequence[Cell], grid: Grid) -> Path:
+    def write_parquet(self, cells: Sequence[Cell], grid: Grid) -> Path:
         """Write ``sweep.parquet`` with one row per run, and return its path.
 
         The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics and ``COLUMNS``.

@@ -43,7 +43,7 @@ class BrokerEndpoints:
     Attributes:
         address: the address from this machine. It includes credentials only for an external broker.
         own: whether vicinal started the broker with this run's users.
-        files: the certificates that agents need, under the file names that ``place`` uses.
+        files: the certificates that agents need, under the file names that ``connection_settings`` uses.
         servers: the host and port of each machine's server; empty unless the broker is a cluster.
         errands: the futures of the worker tasks that run the servers.
         embedded: the embedded broker on this machine, if any.
@@ -56,7 +56,7 @@ class BrokerEndpoints:
     errands: Sequence[Any] = ()
     embedded: EmbeddedBroker | None = None
 
-    def place(self, machine: str) -> dict[str, object]:
+    def connection_settings(self, machine: str) -> dict[str, object]:
         """Return the settings with which the agents on a worker machine connect to the broker.
 
         If that machine runs a server of the broker cluster, its agents try that server first. The format is
@@ -92,7 +92,7 @@ async def embedded(
     identity, files = None, {}
     if not _is_loopback(listen):
         authority = Authority(f"vicinal {run}", _DAYS)
-        issued = authority.server([listen])
+        issued = authority.issue_server_certificate([listen])
         files = {CA: authority.certificate}
         identity = Identity(issued.certificate, issued.key, _kept(stack, authority.certificate))
     try:
@@ -126,7 +126,7 @@ async def on_machines(
     """
     ports = {}
     for machine, worker in machines.items():
-        found = (await scheduler.each(errands.free_ports, machine, 2, workers=[worker]))[worker]
+        found = (await scheduler.call_on_workers(errands.free_ports, machine, 2, workers=[worker]))[worker]
         if not isinstance(found, list):
             raise UserError(f"worker {worker} cannot listen on {machine}: {found}")
         ports[machine] = found
@@ -138,14 +138,14 @@ async def on_machines(
     for number, (machine, worker) in enumerate(machines.items()):
         papers = None
         if authority is not None:
-            issued = authority.member([machine])
+            issued = authority.issue_cluster_certificate([machine])
             papers = issued.certificate, issued.key, authority.certificate
         # With only one machine, start a standalone server, because NATS refuses to run a cluster that has no
         # routes to other servers.
         member = Member(number, places, password) if len(machines) > 1 else None
         arguments = run, [*grants, probe], machine, ports[machine][0], member, papers, restart
-        placed[machine] = scheduler.place(worker, f"{run}-server-{number}", errands.serve, *arguments)
-    stack.push_async_callback(scheduler.end, run, list(placed.values()), errands.end)
+        placed[machine] = scheduler.submit_to_worker(worker, f"{run}-server-{number}", errands.serve, *arguments)
+    stack.push_async_callback(scheduler.cancel_tasks, run, list(placed.values()), errands.end)
     servers = {machine: (machine, found[0]) for machine, found in ports.items()}
     (host, port), *others = servers.values()
     address = Address(host, port, others=tuple(others))

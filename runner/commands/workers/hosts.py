@@ -65,7 +65,7 @@ class WorkerHosts:
         self._restart, self._warn = restart, warn
         self._seats: list[_HostPlacement] = []
 
-    async def keep(self, workers: Sequence[str], run_dir: Path) -> None:
+    async def supervise(self, workers: Sequence[str], run_dir: Path) -> None:
         """Start every agent process on its Dask worker, and keep it running until this coroutine is
         cancelled.
 
@@ -76,10 +76,10 @@ class WorkerHosts:
             RunFailed: if a host ends and may not be restarted, or the scheduler is unreachable.
         """
         journal = Journal(run_dir, self._warn)
-        self._seats = [self._placed(host, worker, 0) for host, worker in enumerate(workers)]
+        self._seats = [self._submit_host(host, worker, 0) for host, worker in enumerate(workers)]
         while True:
             await asyncio.sleep(LOOK_EVERY)
-            there = await self._scheduler.workers()
+            there = await self._scheduler.threads_by_worker()
             for host, seat in enumerate(self._seats):
                 if seat.worker not in there:
                     ended = TaskExit(-9, f"worker {seat.worker} was lost")
@@ -88,13 +88,13 @@ class WorkerHosts:
                 else:
                     continue
                 if there:  # restart the process only if a worker is available; otherwise wait for one
-                    self._again(host, seat, ended, list(there), journal)
+                    self._restart_host(host, seat, ended, list(there), journal)
 
-    async def end(self) -> None:
+    async def stop_all(self) -> None:
         """Stop all of the run's agent processes on the Dask workers."""
-        await self._scheduler.end(self._run, [seat.ending for seat in self._seats], errands.end)
+        await self._scheduler.cancel_tasks(self._run, [seat.ending for seat in self._seats], errands.end)
 
-    def _again(
+    def _restart_host(
         self, host: int, seat: _HostPlacement, ended: TaskExit, there: list[str], journal: Journal
     ) -> None:
         share = self._shares[host]
@@ -106,13 +106,13 @@ class WorkerHosts:
             raise RunFailed(f"agent {names}: {ended.said}; {hint}")
         if seat.life >= MOST_RESTARTS:
             raise RunFailed(f"agent {names}: {ended.said}; giving up after {seat.life} restarts")
-        journal.note("down", f"{names} ended", share)
-        worker = self._next(seat, there)
+        journal.log_event("down", f"{names} ended", share)
+        worker = self._choose_restart_worker(seat, there)
         self._warn(f"agent {names}: {ended.said}; started again on {worker}")
-        self._seats[host] = self._placed(host, worker, seat.life + 1)
-        journal.note("back", f"{names} started again", share)
+        self._seats[host] = self._submit_host(host, worker, seat.life + 1)
+        journal.log_event("back", f"{names} started again", share)
 
-    def _next(self, seat: _HostPlacement, there: list[str]) -> str:
+    def _choose_restart_worker(self, seat: _HostPlacement, there: list[str]) -> str:
         """Choose the Dask worker on which to restart an agent process. Prefer the process's previous machine,
         which has the agents' saved state, and then the worker with the fewest agent processes.
         """
@@ -120,8 +120,8 @@ class WorkerHosts:
         before = machine(seat.worker)
         return min(there, key=lambda worker: (machine(worker) != before, carried[worker], worker))
 
-    def _placed(self, host: int, worker: str, life: int) -> _HostPlacement:
+    def _submit_host(self, host: int, worker: str, life: int) -> _HostPlacement:
         message = errands.pack(self._message_for(host, life, machine(worker)))
         name = f"{self._run}-host-{host}-{life}"
         arguments = self._run, message, self._files, self._durable
-        return _HostPlacement(worker, life, self._scheduler.place(worker, name, errands.play, *arguments))
+        return _HostPlacement(worker, life, self._scheduler.submit_to_worker(worker, name, errands.play, *arguments))

@@ -62,10 +62,10 @@ async def run_on_workers(
     run = directory.new_run_id(str(loaded.spec.name))
     async with AsyncExitStack() as stack:
         scheduler = await stack.enter_async_context(Scheduler(url, options.warn))
-        there = await scheduler.workers()
+        there = await scheduler.threads_by_worker()
         if not there:
             raise UserError(f"--workers {url}: the scheduler has no workers; start some with `dask worker`")
-        await scheduler.check(list(there))
+        await scheduler.check_worker_versions(list(there))
         # Sort the workers by machine, so that consecutively numbered agent processes share a machine.
         threads = [worker for worker in sorted(there, key=machine) for _ in range(there[worker])]
         count = options.hosts or min(len(threads), len(loaded.agents))
@@ -100,7 +100,7 @@ async def run_on_workers(
             restart=recovery.restart,
             warn=options.warn,
         )
-        stack.push_async_callback(hosts.end)
+        stack.push_async_callback(hosts.stop_all)
         seats = [threads[host * len(threads) // count] for host in range(count)]
         # Give the run's live web page a broker login ("observer") only if vicinal started the broker. The
         # page reads its login from a file. An external broker has only one login, which also allows
@@ -212,7 +212,7 @@ def _message(
     }
     message = start_message(
         [parts[agent] for agent in share],
-        reached.place(machine),
+        reached.connection_settings(machine),
         client=loaded.spec.broker.client,
         protocol=PROTOCOL,
         access=own if shared is None else None,
@@ -238,7 +238,7 @@ async def _beside(
     run_dir: Path,
 ) -> None:
     """Supervise the agent processes, and the local broker if any, until the run ends."""
-    tasks = [asyncio.create_task(hosts.keep(workers, run_dir), name="hosts")]
+    tasks = [asyncio.create_task(hosts.supervise(workers, run_dir), name="hosts")]
     if reached.embedded is not None:
         journal, revive = Journal(run_dir, options.warn), loaded.spec.recovery.restart
         keeping = keep(reached.embedded, options.warn, journal, revive=revive, keeps_store=_keeps_store)

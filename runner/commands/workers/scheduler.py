@@ -80,7 +80,7 @@ class Scheduler:
     ) -> None:
         await self._client.close(timeout=ANSWER)
 
-    async def workers(self) -> dict[str, int]:
+    async def threads_by_worker(self) -> dict[str, int]:
         """Return the number of threads of each connected worker, by address.
 
         Raises:
@@ -95,7 +95,7 @@ class Scheduler:
             ) from None
         return found
 
-    async def check(self, workers: Sequence[str]) -> None:
+    async def check_worker_versions(self, workers: Sequence[str]) -> None:
         """Check that the workers have the same version and build of vicinal as this process.
 
         Raises:
@@ -103,14 +103,14 @@ class Scheduler:
         """
         mine = version("vicinal")
         for worker, found in (
-            await self.each(importlib.metadata.version, "vicinal", workers=workers)
+            await self.call_on_workers(importlib.metadata.version, "vicinal", workers=workers)
         ).items():
             if found != mine:
                 has = f"has vicinal {found}" if isinstance(found, str) else "has no package vicinal"
                 raise UserError(
                     f"worker {worker} {has}; expected {mine}, the local version: install it on the workers"
                 )
-        for worker, found in (await self.each(build_id, workers=workers)).items():
+        for worker, found in (await self.call_on_workers(build_id, workers=workers)).items():
             if found != build_id():
                 has = f"build {found}" if isinstance(found, str) else f"an unknown build ({_line(found)})"
                 raise UserError(
@@ -118,11 +118,11 @@ class Scheduler:
                     "one: install the same source on the workers and restart them"
                 )
 
-    async def each(self, function: Callable[..., Any], *arguments: Any, workers: Sequence[str]) -> Any:
+    async def call_on_workers(self, function: Callable[..., Any], *arguments: Any, workers: Sequence[str]) -> Any:
         """Call a function on these workers concurrently. Return each worker's value or exception."""
         return await self._client.run(function, *arguments, workers=list(workers), on_error="return")
 
-    def place(
+    def submit_to_worker(
         self, worker: str, name: str, function: Callable[..., object], *arguments: object
     ) -> Future[object]:
         """Submit a task to one worker and return its future, which stays pending if the worker is lost."""
@@ -131,7 +131,7 @@ class Scheduler:
         )
         return future
 
-    async def end(self, run: str, errands: Sequence[Future[object]], function: Callable[..., object]) -> None:
+    async def cancel_tasks(self, run: str, errands: Sequence[Future[object]], function: Callable[..., object]) -> None:
         """Cancel tasks and wait until the workers have stopped them.
 
         Args:
@@ -142,7 +142,7 @@ class Scheduler:
         try:
             async with asyncio.timeout(ENDING):
                 await self._client.cancel(list(errands), force=True)
-                ended = await self.each(function, run, workers=list(await self.workers()))
+                ended = await self.call_on_workers(function, run, workers=list(await self.threads_by_worker()))
         except (OSError, TimeoutError, RunFailed) as error:
             return self._warn(
                 "the workers do not answer, so their processes are left to stop by themselves: "

@@ -105,7 +105,7 @@ class FigureStyle:
     headline: bool = True
 
     @property
-    def height(self) -> float:
+    def height_factor(self) -> float:
         """The factor by which panel heights are scaled. It grows with the square root of the figure's width,
         so narrow figures get shorter panels.
         """
@@ -119,7 +119,7 @@ class FigureStyle:
         return round(_DPI * max(1.0, WIDTH / self.width))
 
     @property
-    def style(self) -> dict[str, object]:
+    def rc_params(self) -> dict[str, object]:
         """The matplotlib rcParams for this style."""
         found = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
         if self.font is not None:

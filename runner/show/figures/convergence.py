@@ -111,7 +111,7 @@ def draw_convergence(axes: Axes, run: Run, inches: float) -> None:
         axes.plot(x, y, color=curve.colour, linewidth=curve.width, linestyle=curve.dashes)
         labels.append(Label(float(x[-1]), float(y[-1]), curve.text, curve.colour))
     labels += _certified(axes, run)
-    _promise(axes, run, run.play)
+    _promise(axes, run, run.first_round_after_setup)
     name_axis(
         axes, "distance from the optimum (relative)" if run.quantities[0].relative else _what(run), inches
     )
@@ -211,11 +211,11 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
     for quantity in run.quantities[1:]:
         if quantity.money:
             # Plot the budget imbalance only if the taxes of all agents were recorded, in more than one round.
-            if not run.partly and (balance := tax_balance(run.record)).rounds.size > 1:
+            if not run.partial_recording_suffix and (balance := tax_balance(run.record)).rounds.size > 1:
                 yield DistanceCurve(balance, "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1])
         # Plot the largest error over all agents only if all were recorded. Otherwise the true maximum could
         # be missing from the data.
-        elif quantity.log and not (run.partly and quantity.distance):
+        elif quantity.log and not (run.partial_recording_suffix and quantity.distance):
             text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
             yield DistanceCurve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
         elif quantity.targets and quantity.distance:

@@ -161,7 +161,7 @@ def draw(
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
-    with matplotlib_or_say().rc_context(look.style):
+    with matplotlib_or_say().rc_context(look.rc_params):
         save(drawn(runs, what, agents=agents, nodes=nodes, look=look), path, look.dpi)
 
 
@@ -180,8 +180,8 @@ def drawn(
     if len(panels) == 1 and panels[0].rounds:
         panels = [replace(panels[0], inches=max(panels[0].inches, _TALL))]
     # Scale only the panels with curves; a graph drawing must keep its aspect ratio.
-    heights = [panel.inches * (look.height if panel.curves else 1.0) for panel in panels]
-    with matplotlib_or_say().rc_context(look.style):
+    heights = [panel.inches * (look.height_factor if panel.curves else 1.0) for panel in panels]
+    with matplotlib_or_say().rc_context(look.rc_params):
         figure = blank((look.width, (_HEAD if look.headline else 0.1) + sum(heights) + 0.35 * len(panels)))
         every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
         _fill(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
@@ -293,7 +293,7 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
                 Panel(title, _TALL, False, lambda axes, inches: convergence.draw_messages(axes, runs, inches))
             ]
         if one is not None:
-            title = f"Convergence{one.partly}" if one.partly or list_charts(one) else ""
+            title = f"Convergence{one.partial_recording_suffix}" if one.partial_recording_suffix or list_charts(one) else ""
             return [
                 Panel(
                     title, _TALL, True, lambda axes, inches: convergence.draw_convergence(axes, one, inches)
@@ -358,7 +358,7 @@ def _outcome_panels(runs: Sequence[Run], name: str, agents: Sequence[str]) -> li
 def _panel(runs: Sequence[Run], each: list[Series]) -> Panel:
     first = each[0]
     if len(runs) == 1:
-        title = first.title + (runs[0].partly if first.of == "agent" else "")
+        title = first.title + (runs[0].partial_recording_suffix if first.of == "agent" else "")
         title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
         return Panel(title, _FLAT, True, lambda axes, inches: lines.draw_series(axes, first, inches))
     if first.log or first.of == "link":
@@ -374,7 +374,7 @@ def _series(run: Run, name: str, agents: Sequence[str]) -> list[Series]:
         has = [quantity.key for quantity in run.quantities if called(run, quantity.key)]
         why = f"expected one of {', '.join(has)}, graph" if has else "nothing was recorded; expected graph"
         raise UserError(f"{run.label}: no {name} to draw; {why}")
-    return [series.only(agents, run.label) for series in found] if agents else found
+    return [series.restrict_to_agents(agents, run.label) for series in found] if agents else found
 
 
 def _headline(run: Run) -> str:
@@ -382,10 +382,10 @@ def _headline(run: Run) -> str:
     name = Path(result.scenario).stem if result.scenario.endswith(".toml") else result.scenario
     said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
     if not run.ended:
-        return f"{said}no result; recorded until {run.unit} {result.rounds - 1}"
-    unit = "decision" if counts_decisions(result) else run.unit
+        return f"{said}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
+    unit = "decision" if counts_decisions(result) else run.x_axis_unit
     said += f"{result.play_rounds} {unit}{'' if result.play_rounds == 1 else 's'}"
-    if unit == run.unit and result.play_rounds != result.rounds:
+    if unit == run.x_axis_unit and result.play_rounds != result.rounds:
         said += " after setup"
     if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         said += f", final error {power(off)}"
@@ -396,7 +396,7 @@ def _rounds(every: Sequence[Axes], runs: Sequence[Run]) -> None:
     """Give all panels the same x axis of rounds. For a single run, also shade the setup phase."""
     if not every:
         return
-    units = sorted({run.unit for run in runs})
+    units = sorted({run.x_axis_unit for run in runs})
     end = max(run.result.rounds - 1 for run in runs)
     for axes in every:
         axes.set_xlim(0, max(end, 1))
@@ -405,8 +405,8 @@ def _rounds(every: Sequence[Axes], runs: Sequence[Run]) -> None:
         )
         axes.tick_params(labelbottom=axes is every[-1])
         if len(runs) == 1:
-            axes.axvspan(0, runs[0].play, color="#f2f2f2", zorder=0)
-            axes.axvline(runs[0].play, color="black", linewidth=0.7)
+            axes.axvspan(0, runs[0].first_round_after_setup, color="#f2f2f2", zorder=0)
+            axes.axvline(runs[0].first_round_after_setup, color="black", linewidth=0.7)
             axes.axvline(end, color="black", linewidth=0.7, clip_on=False)
     unit = units[0] if len(units) == 1 else "round (tick in asynchronous mode)"
     every[-1].set_xlabel(unit + (", including setup" if len(runs) > 1 else ""))
@@ -416,7 +416,7 @@ def _rounds(every: Sequence[Axes], runs: Sequence[Run]) -> None:
 
 def _phases(axes: Axes, run: Run, end: int) -> None:
     """Annotate the end of the setup phase and the round in which the agents stopped."""
-    play, free = run.play, run.result.synchrony == "free"
+    play, free = run.first_round_after_setup, run.result.synchrony == "free"
     stop = f"all stop in round {run.result.stopped_in_round}" + (" of the stopping rule" if free else "")
     if not run.ended:
         stop = "the record ends"
@@ -426,7 +426,7 @@ def _phases(axes: Axes, run: Run, end: int) -> None:
     labels = [(end, stop, "right")]
     # Label the end of setup only if that label will not overlap the label of the last round.
     if 0 < play <= 0.7 * end:
-        labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
+        labels.append((play, f"setup ends in {run.x_axis_unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(
             text, (x, 1), xycoords=place, xytext=(0, 4), textcoords="offset points", ha=side, color=GREY

@@ -76,10 +76,10 @@ class GraphLayout:
     def size(self) -> tuple[float, float]:
         """The total width and height, including margins and titles."""
         tall = max(float(np.ptp(spots[:, 1])) for spots in self.spots)
-        return len(self.runs) + (len(self.runs) - 1) * _GAP + _MARGIN, tall + _MARGIN + self.head
+        return len(self.runs) + (len(self.runs) - 1) * _GAP + _MARGIN, tall + _MARGIN + self.title_height
 
     @property
-    def head(self) -> float:
+    def title_height(self) -> float:
         """The height reserved for titles, which is 0 for a single graph."""
         return 0.1 if len(self.runs) > 1 else 0.0
 
@@ -117,7 +117,7 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
         if len(placed.runs) > 1:
             top = max(float(spots[:, 1].max()) for spots in placed.spots)
             axes.text(
-                k * (1 + _GAP), top + placed.head, run.label, ha="center", va="bottom", parse_math=False
+                k * (1 + _GAP), top + placed.title_height, run.label, ha="center", va="bottom", parse_math=False
             )
     if norm.vmin is not None and norm.vmax is not None and norm.vmax > norm.vmin:
         mappable = importlib.import_module("matplotlib.cm").ScalarMappable(norm, shades)

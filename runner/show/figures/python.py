@@ -77,7 +77,7 @@ def plot(
         asked = asked or figure._default_panels(opened)
         drawn = figure.drawn(opened, asked, agents=agents, nodes=nodes, look=look)
         if out is not None:
-            with matplotlib_or_say().rc_context(look.style):
+            with matplotlib_or_say().rc_context(look.rc_params):
                 save(drawn, out, look.dpi)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None

@@ -50,7 +50,7 @@ class Run:
         label: the run's name in legends.
         result: the run's result.
         record: the measurements, possibly empty. They are forward-filled for asynchronous runs, and end at
-            the round that produced the outcome (``Mechanism.counted``).
+            the round that produced the outcome (``Mechanism.trim_record_to_outcome``).
         loaded: the scenario and its graph.
         ended: whether the run finished. If not, ``result`` is a placeholder.
     """
@@ -63,7 +63,7 @@ class Run:
 
     def __post_init__(self) -> None:
         if self.ended:
-            counted = self.result.family.counted(self.record, self.result.as_dict())
+            counted = self.result.family.trim_record_to_outcome(self.record, self.result.as_dict())
             object.__setattr__(self, "record", counted)
         if self.result.synchrony == "free" and not isinstance(self.record, ForwardFilledRecord):
             own = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
@@ -75,19 +75,19 @@ class Run:
         return self.result.quantities if self.ended else _recorded(self.loaded, self.record)
 
     @property
-    def largest(self) -> Component | None:
+    def largest_component(self) -> Component | None:
         """The largest connected component that has a result."""
         return next((part for part in self.result.components if part.stranded is None), None)
 
     @property
-    def unit(self) -> str:
+    def x_axis_unit(self) -> str:
         """The unit of the x axis: "round", or "tick" in asynchronous mode. A tick is one step of an
         individual agent.
         """
         return "tick" if self.result.synchrony == "free" else "round"
 
     @cached_property
-    def play(self) -> int:
+    def first_round_after_setup(self) -> int:
         """The first round after the agents' setup phase. It is detected as the first round with a recorded
         value of a plotted quantity, such as the allocation.
         """
@@ -98,7 +98,7 @@ class Run:
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))
 
     @property
-    def partly(self) -> str:
+    def partial_recording_suffix(self) -> str:
         """A title suffix stating how many agents were recorded, or "" if all were."""
         kept, agents = len(self.record.agents), self.result.agents
         return f" ({kept:,} of {agents:,} agents are recorded)" if 0 < kept < agents else ""
@@ -155,7 +155,7 @@ def _unfinished(meta: Mapping[str, object], kept: record.Record, loaded: LoadedS
         scenario=str(loaded.spec.name),
         synchrony=loaded.spec.synchrony.mode,
         stopped_unsatisfied=whole.size,
-        _family=loaded._stand_in,
+        _family=loaded._placeholder_mechanism,
     )
 
 

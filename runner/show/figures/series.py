@@ -48,7 +48,7 @@ class Series:
     of: str = "agent"
     target: str = "the optimum"
 
-    def only(self, names: Sequence[str], where: str) -> Series:
+    def restrict_to_agents(self, names: Sequence[str], where: str) -> Series:
         """Return the series restricted to these agents. A series of links is returned unchanged.
 
         Raises:
@@ -73,7 +73,7 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
     if quantity.read is None:
         rounds, values, names = run.record.goods(quantity.name)
     else:
-        found = quantity.read(run.record, run.loaded.game(), run.largest)
+        found = quantity.read(run.record, run.loaded.game(), run.largest_component)
         if found is None:
             return []
         rounds, lines, names = found

@@ -52,7 +52,7 @@ class PageProcess:
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[sock.fileno()])
         return self
 
-    def stay(self) -> None:
+    def serve_until_interrupt(self) -> None:
         """Print the URL and keep serving until Ctrl-C."""
         # Print inside this block, because the user may press Ctrl-C as soon as the URL appears.
         with contextlib.suppress(KeyboardInterrupt):

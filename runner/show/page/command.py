@@ -251,7 +251,7 @@ def beside(
         except RunFailed as error:
             code = say(error, 1)
         if (arguments.out / "meta.json").exists():
-            shown.stay()
+            shown.serve_until_interrupt()
     return code
 
 

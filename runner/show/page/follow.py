@@ -74,7 +74,7 @@ class Follower:
         self.result: Result | None = None
         self.links: list[dict[str, Any]] = []
         self._said: dict[str, Any] = {}
-        self.frames = self._frames()
+        self.frames = self._create_frame_buffer()
         self.states = [UNKNOWN] * len(scene.agents)
         self.events: list[dict[str, Any]] = []
         self.live, self.version, self.connected = False, 0, False
@@ -97,14 +97,14 @@ class Follower:
         # Check whether the run is alive before reading its result. In the other order, a run that ends in
         # between would seem to have crashed.
         live = scenes.alive(self.scene.run_dir)
-        self._took(scenes.ended(self.scene.run_dir))
+        self._store_outcome(scenes.ended(self.scene.run_dir))
         self.live = self.outcome is None and live is not None
-        self.frames = self._frames()
+        self.frames = self._create_frame_buffer()
         self._read_all()
         if not self.live:
-            self._conclude()
+            self._mark_ended()
 
-    def _took(self, outcome: dict[str, Any] | None) -> None:
+    def _store_outcome(self, outcome: dict[str, Any] | None) -> None:
         """Store ``outcome``, the JSON data of the run's result or failure. Derive from it the pass/fail
         summary that the web page shows.
         """
@@ -115,7 +115,7 @@ class Follower:
         ):
             self._said["charts"] = [asdict(chart) for chart in charts]
 
-    def _frames(self) -> Frames:
+    def _create_frame_buffer(self) -> Frames:
         """Create an empty buffer for this run's downsampled measurements."""
         aim = self.scene.aim if self.scene.aim is not None else scenes.aim_of(self.result)
         return Frames(self.scene.agents, aim, scenes.began(self.scene.meta))
@@ -129,19 +129,19 @@ class Follower:
                 f"{found.unreadable[0]}: not a record of this version; expected Parquet with the columns "
                 f"{', '.join(record.SCHEMA)}"
             )
-        if not len(found) and not self.live and not self._silent:
+        if not len(found) and not self.live and not self._expects_no_measurements:
             raise UserError(f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0")
         if found.run not in (None, self._run):
             raise UserError(f"{run_dir}: the record belongs to run {found.run}; expected {self._run}")
-        self._load(self.frames, found)
-        self.events = self._happened()
+        self._load_record(self.frames, found)
+        self.events = self._indexed_events()
 
     def fail(self, why: str) -> None:
         """Stop following the run and show it as failed."""
         self.outcome = {"failed": why}
-        self._conclude()
+        self._mark_ended()
 
-    def _conclude(self) -> None:
+    def _mark_ended(self) -> None:
         """Mark the run as no longer live. If it produced a result, also mark all agents as having exited."""
         self.live, self.connected = False, False
         finished = self.outcome is not None and "failed" not in self.outcome
@@ -156,11 +156,11 @@ class Follower:
         try:
             while self.live:
                 await asyncio.sleep(LOOK_EVERY)
-                await self._look()
+                await self._poll_directory()
         finally:
             await self._stop_listening()
 
-    async def _look(self) -> None:
+    async def _poll_directory(self) -> None:
         """Load new data from the run directory. Connect to the broker once ``live.json`` gives its
         address.
         """
@@ -174,30 +174,30 @@ class Follower:
             await asyncio.to_thread(self._end, outcome)
             return
         if self._listening is None and "observer" in live:
-            self._listening = asyncio.create_task(self._listen(live), name="page-broker")
+            self._listening = asyncio.create_task(self._receive_from_broker(live), name="page-broker")
         new = set((run_dir / "telemetry").glob("part-*.parquet")) - self._known
         if new and (not self.connected or time.monotonic() - self._read_at >= READ_EVERY):
             self._read_at = time.monotonic()
             self._known |= new
             self.frames.load(await asyncio.to_thread(record.read_files, sorted(new)))
-        events = self._happened()
+        events = self._indexed_events()
         if len(events) != len(self.events):
             self.events = events
             self.version += 1
 
     def _end(self, outcome: dict[str, object] | None) -> None:
-        self._took(outcome)
+        self._store_outcome(outcome)
         complete = record._read_sample(self.scene.run_dir)
         if len(complete):
-            frames = self._frames()
-            self._load(frames, complete)
+            frames = self._create_frame_buffer()
+            self._load_record(frames, complete)
             # Increase the data's version number (generation), so that browsers reload all measurements.
             frames.generation += self.frames.generation
             self.frames = frames
-        self.events = self._happened()
-        self._conclude()
+        self.events = self._indexed_events()
+        self._mark_ended()
 
-    def _load(self, frames: Frames, found: record.Record) -> None:
+    def _load_record(self, frames: Frames, found: record.Record) -> None:
         """Load a run's recorded measurements into ``frames``, the downsampled data that the web page plots.
 
         For a finished run, omit the rounds after the one that produced the outcome.
@@ -205,29 +205,29 @@ class Follower:
         pieces = found._scan()
         if self.result is not None and self.outcome is not None:
             family, outcome = self.scene.loaded.family, self.outcome
-            pieces = (family.counted(piece, family.upgraded(outcome)) for piece in pieces)
-            found = family.counted(found, family.upgraded(self.outcome))
+            pieces = (family.trim_record_to_outcome(piece, family.upgrade_stored_result(outcome)) for piece in pieces)
+            found = family.trim_record_to_outcome(found, family.upgrade_stored_result(self.outcome))
             self.links = words.links(self.result, found, self.scene.loaded.game())
             if not len(found):
-                self._load_end(frames, self.result)
+                self._load_final_values(frames, self.result)
         # Read the full measurements from disk only if the run has finished. During a run, use those already
         # loaded, because the Parquet files may be merged at any moment.
         for piece in [found] if self.outcome is None else pieces:
             frames.load(piece)
         if self.result is not None:
-            frames.finish(self.result.rounds - 1, _final_values(self.result))
+            frames.append_final_values(self.result.rounds - 1, _final_values(self.result))
 
     @property
-    def _silent(self) -> bool:
+    def _expects_no_measurements(self) -> bool:
         """Whether this run has finished and is not expected to have any per-round measurements.
 
         This holds if the run has a result, and recording is off or the mechanism need not record anything.
         """
         loaded = self.scene.loaded
-        nothing = not loaded.spec.record.every or loaded.family.silent(loaded.contract())
+        nothing = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
         return self.result is not None and nothing
 
-    def _load_end(self, frames: Frames, result: Result) -> None:
+    def _load_final_values(self, frames: Frames, result: Result) -> None:
         """Store the agents' final values as the only data point to plot. This is used for runs that
         recorded no measurements.
         """
@@ -236,7 +236,7 @@ class Follower:
         for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
-    def _happened(self) -> list[dict[str, object]]:
+    def _indexed_events(self) -> list[dict[str, object]]:
         """Return the run's logged faults and restarts, with each agent id replaced by its index in the list
         of displayed agents.
         """
@@ -246,7 +246,7 @@ class Follower:
             events.append({**event, "agents": numbers})
         return events
 
-    async def _listen(self, live: dict[str, Any]) -> None:
+    async def _receive_from_broker(self, live: dict[str, Any]) -> None:
         """Receive telemetry and statuses from the broker. Polling of the directory continues regardless."""
         observer = live["observer"]
         address = Address.at(live["broker"], observer["user"], observer["password"])
@@ -314,7 +314,7 @@ class Follower:
         except Malformed as error:
             self.rejected[error.kind] += 1
 
-    def sketch(self) -> dict[str, object]:
+    def status_to_json(self) -> dict[str, object]:
         """Return the run's status, events and pass/fail summary as JSON data, without the per-round
         measurements. Browsers receive this when they connect and on every change.
         """

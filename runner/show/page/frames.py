@@ -125,7 +125,7 @@ class Frames:
             for k in np.unique(name):
                 mine = name == k
                 columns[record.names[k]] = (rounds[mine], record.value[rows[mine]])
-            self._put(number, rounds, times, columns)
+            self._store_agent_rows(number, rounds, times, columns)
 
     def add(
         self,
@@ -150,9 +150,9 @@ class Frames:
         if number is None or not rounds.size or not self._current(epoch):
             return
         self._fit(int(rounds[-1]))
-        self._put(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
+        self._store_agent_rows(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
 
-    def finish(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
+    def append_final_values(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
         """Make the web page's curves end at the agents' final values. Agents without recorded measurements
         are skipped.
 
@@ -172,7 +172,7 @@ class Frames:
             number = self._number.get(agent)
             if number is None or self.latest[number] < 0:
                 continue
-            self._put(number, rounds, times, {})
+            self._store_agent_rows(number, rounds, times, {})
             columns = {name: (rounds, np.array([value])) for name, value in row.items()}
             for name in row:
                 if f"{name}.0" not in self.values:
@@ -191,9 +191,9 @@ class Frames:
 
     def _fit(self, round_: int) -> None:
         while round_ >= self.capacity * self.stride:
-            self._halve()
+            self._halve_resolution()
 
-    def _put(
+    def _store_agent_rows(
         self, agent: int, rounds: Integers, times: Vector, columns: Mapping[str, tuple[Integers, Vector]]
     ) -> None:
         """Downsample and store one agent's measurements.
@@ -271,7 +271,7 @@ class Frames:
         self.generation += 1
         return True
 
-    def _halve(self) -> None:
+    def _halve_resolution(self) -> None:
         """Halve the time resolution of the stored measurements by merging adjacent data points (frames)."""
         half = self.capacity // 2
 
@@ -294,14 +294,14 @@ class Frames:
 
     # -- output ----------------------------------------------------------------------------------------
 
-    def changes(self) -> tuple[int, int] | None:
+    def take_changed_range(self) -> tuple[int, int] | None:
         """Return the range [begin, end) of downsampled data points (frames) that changed since the last call,
         or None if none changed.
         """
         changed, self._dirty = self._dirty, None
         return changed
 
-    def pack(self, begin: int, end: int) -> bytes:
+    def encode_range(self, begin: int, end: int) -> bytes:
         """Encode a range of downsampled data points (frames) for the browser. The format is little-endian
         float32 with the shape (1 + series, frames, agents).
 

@@ -47,7 +47,7 @@ class Gallery:
         self._open: dict[str, tuple[Pusher, list[asyncio.Task[None]]]] = {}
         self._lock = asyncio.Lock()
 
-    def rows(self) -> list[dict[str, object]]:
+    def summary_rows(self) -> list[dict[str, object]]:
         """Return one summary row per run, newest first."""
         return [self._row(run) for run in runs_in(self.folder)]
 
@@ -61,7 +61,7 @@ class Gallery:
             self._rows[run] = at, row
         return row
 
-    async def find(self, name: str) -> Pusher | None:
+    async def open_by_name(self, name: str) -> Pusher | None:
         """Open the run with this directory name, and keep reading its updates if it is in progress. Return
         None if it does not exist.
 
@@ -100,13 +100,13 @@ def _opened(run: Path) -> Follower:
 
 async def _follow(follower: Follower, pusher: Pusher) -> None:
     """Push updates to browsers until the run ends, then push its final state."""
-    pushing = asyncio.create_task(pusher.push(), name="page-push")
+    pushing = asyncio.create_task(pusher.push_periodically(), name="page-push")
     try:
         await follower.follow()
     except UserError as error:  # one broken run must not stop the server
         follower.fail(str(error))
     finally:
-        pusher.tell()
+        pusher.queue_changes()
         await _end([pushing])
 
 

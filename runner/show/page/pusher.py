@@ -37,15 +37,15 @@ class Pusher:
         crowd = len(follower.scene.agents) > MANY
         self._every = PUSH_EVERY_MANY if crowd else PUSH_EVERY
 
-    async def push(self) -> None:
+    async def push_periodically(self) -> None:
         """Send updates periodically until cancelled."""
         while True:
             await asyncio.sleep(self._every)
-            self.tell()
+            self.queue_changes()
 
-    def tell(self) -> None:
+    def queue_changes(self) -> None:
         """Queue the latest changes for every browser. No update is built if none is connected."""
-        message = self._news() if self._queues else ""
+        message = self._build_update() if self._queues else ""
         for queue in self._queues:
             if queue.full():
                 # This browser cannot keep up. Discard its stale updates and ask it to reload.
@@ -68,7 +68,7 @@ class Pusher:
         if not self._queues:
             # Discard pending changes. The browser fetches all data anyway when it receives the first event,
             # "hello".
-            self.follower.frames.changes()
+            self.follower.frames.take_changed_range()
         self._queues.add(queue)
         try:
             yield _event("hello", {})
@@ -84,18 +84,18 @@ class Pusher:
         finally:
             self._queues.discard(queue)
 
-    def _news(self) -> str:
+    def _build_update(self) -> str:
         follower, frames = self.follower, self.follower.frames
         news: dict[str, Any] = {}
         if follower.version != self._sketched:
             self._sketched = follower.version
-            news["run"] = follower.sketch()
-        if (changed := frames.changes()) is not None:
+            news["run"] = follower.status_to_json()
+        if (changed := frames.take_changed_range()) is not None:
             begin, end = changed
             news |= bounds(frames) | {
                 "begin": begin,
                 "end": end,
-                "data": base64.b64encode(frames.pack(begin, end)).decode(),
+                "data": base64.b64encode(frames.encode_range(begin, end)).decode(),
             }
         elif not news:
             return ""
@@ -129,7 +129,7 @@ def told(follower: Follower) -> dict[str, object]:
         "links": scene.edges,
         "places": scene.places.round(4).tolist(),
         "private": scene.private is not None,
-        "sketch": follower.sketch(),
+        "sketch": follower.status_to_json(),
     }
 
 
@@ -145,4 +145,4 @@ def packed(follower: Follower) -> bytes:
         {**bounds(frames), "capacity": frames.capacity, "thresholds": thresholds}, allow_nan=False
     ).encode()
     head += b" " * (-(len(head) + 4) % 4)  # align the float32 data to 4 bytes
-    return len(head).to_bytes(4, "little") + head + frames.pack(0, frames.used)
+    return len(head).to_bytes(4, "little") + head + frames.encode_range(0, frames.used)

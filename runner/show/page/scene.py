@@ -242,7 +242,7 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     # If the mechanism's code was not imported, the page cannot compute the run's checks and plotted
     # quantities. It reads them from the run directory instead. They are saved there only when the run ends,
     # so load the directory again now.
-    loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
+    loaded = scene.loaded if scene.loaded._placeholder_mechanism is None else load_for_display(scene.run_dir)
     return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 
 

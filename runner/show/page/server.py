@@ -112,7 +112,7 @@ def application(home: Pusher | Gallery | LedgerSource) -> ASGI:
         async def found(request: Request) -> Response:
             assert not isinstance(home, LedgerSource)
             try:
-                pusher = await home.find(request.path_params["run"]) if isinstance(home, Gallery) else home
+                pusher = await home.open_by_name(request.path_params["run"]) if isinstance(home, Gallery) else home
             except UserError as error:
                 return PlainTextResponse(f"{error}\n", 422)
             return answer(pusher) if pusher is not None else PlainTextResponse("no such run\n", 404)
@@ -140,7 +140,7 @@ def application(home: Pusher | Gallery | LedgerSource) -> ASGI:
 
     async def runs(request: Request) -> Response:
         assert isinstance(home, Gallery)
-        rows = await asyncio.to_thread(home.rows)
+        rows = await asyncio.to_thread(home.summary_rows)
         return plain({"folder": str(home.folder), "runs": rows})
 
     async def overview(request: Request) -> Response:
@@ -254,7 +254,7 @@ async def serve(
         helpers = []
         if isinstance(home, Pusher):
             helpers = [
-                group.create_task(home.push(), name="page-push"),
+                group.create_task(home.push_periodically(), name="page-push"),
                 group.create_task(home.follower.follow(), name="page-follow"),
             ]
         ready(address_of(sock))

@@ -103,14 +103,14 @@ def test_only_its_parent_sees_the_use_of_a_leaf():
 
 
 def test_an_agent_rejects_a_schedule_that_the_root_wrongly_calls_optimal(monkeypatch):
-    clear_bids = _newton._InteriorPoint._clear_bids
+    clear_bids = _newton._InteriorPoint._solve_price_changes
 
     def hide_gap(self, sums):
         load, totals, move = clear_bids(self, sums)
         totals[1] -= 1e3
         return [load, totals, move]
 
-    monkeypatch.setattr(_newton._InteriorPoint, "_clear_bids", hide_gap)
+    monkeypatch.setattr(_newton._InteriorPoint, "_solve_price_changes", hide_gap)
     result = run()
     assert (result.status, result.passed) == ("stalled", False)
     assert "is not its best at the final prices" in result.stalled

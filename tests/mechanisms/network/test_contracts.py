@@ -266,6 +266,6 @@ def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_
         assert checks.overshoot(contracts, amounts) == 0.0
         # Agents shrink their allocations slightly so that rounding cannot overload a link. Count the cases
         # that needed this margin, to show that the test exercises it.
-        mean = group.level(y)
+        mean = group.mean_demand(y)
         near += row.load({"a": mean, "b": mean, "c": y["c"]}) > capacity
     assert near > 10

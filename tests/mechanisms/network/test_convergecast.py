@@ -285,6 +285,6 @@ def test_sums_of_a_row_are_those_of_its_table_without_a_rounding():
             found = row_sums.of_table(row, me, table, more)
             for k in range(width):
                 assert found.total(k) == math.fsum(column[k] for column in columns.values())
-                assert found.others(k) == math.fsum(c[k] for j, c in columns.items() if j != me)
+                assert found.total_of_others(k) == math.fsum(c[k] for j, c in columns.items() if j != me)
             assert found.total(row_sums.LOAD) == row.load({j: q[0] for j, q in table.items()})
-            assert found.total(row_sums.RAW) == row.raw({j: q[0] for j, q in table.items()})
+            assert found.total(row_sums.RAW) == row.unaveraged_load({j: q[0] for j, q in table.items()})

@@ -144,7 +144,7 @@ def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_ce
     takers, steps = run(contracts, Dynamics("fast"), 200)
     assert checks.lonely(contracts, {i: t.demand for i, t in takers.items()}) == ["l", "m"]
     assert error(steps[-1], optimum) > 0.1
-    assert not any(claim.holds(steps[-1].gap, 0.05) for claim in steps[-1].claims.values())
+    assert not any(claim.proves_accuracy(steps[-1].gap, 0.05) for claim in steps[-1].claims.values())
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -161,7 +161,7 @@ def test_no_certificate_is_ever_wrong(kind):
         for i, claim in step.claims.items():
             off = abs(step.shares[i].allocation - optimum.allocation[i])
             for allowed in (1e-1, 1e-3, 1e-5):
-                if claim.holds(step.gap, allowed):
+                if claim.proves_accuracy(step.gap, allowed):
                     certified += 1
                     assert off <= allowed
     # The loop checks an allocation only if the agent claims that it is accurate. Make sure that this happened
@@ -176,7 +176,7 @@ def test_a_floor_above_the_optimum_is_never_certified():
     optimum = optimum_of(contracts)
     assert optimum.allocation["a5"] < 0.4
     _, steps = run(low, Dynamics("fast"), 100)
-    assert not steps[-1].claims["a1"].holds(steps[-1].gap, 1e-3)
+    assert not steps[-1].claims["a1"].proves_accuracy(steps[-1].gap, 1e-3)
 
 
 @settings(deadline=None, max_examples=80)
@@ -214,13 +214,13 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
 
 def test_the_safeguard_halves_a_step_that_makes_no_progress():
     guard = Safeguard(1.0)
-    assert not guard.watch(1.0, 0.0)
-    assert [guard.watch(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
+    assert not guard.detect_stall(1.0, 0.0)
+    assert [guard.detect_stall(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
     assert guard.kappa == 0.5
-    assert not guard.watch(0.5, 0.0)
+    assert not guard.detect_stall(0.5, 0.0)
     # The price step is halved when the excess demand stops shrinking. That must not happen if the excess is
     # only rounding noise.
-    assert not any(guard.watch(1e-16, 1e-13) for _ in range(3 * PATIENCE))
+    assert not any(guard.detect_stall(1e-16, 1e-13) for _ in range(3 * PATIENCE))
 
 
 def test_a_price_made_from_its_state_goes_on_with_the_same_bits():

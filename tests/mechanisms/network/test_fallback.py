@@ -32,17 +32,17 @@ def gaps(contracts, dynamics, steps, fallback=None, moves=1):
 
 def test_nothing_happens_while_the_gap_is_halved_in_time():
     rule = Fallback(patience=10)
-    assert not any(rule.learn(0.7**k, 1) for k in range(100))
+    assert not any(rule.observe_gap(0.7**k, 1) for k in range(100))
     assert not rule.calm
 
 
 def test_proved_steps_are_played_until_the_gap_is_half_and_the_next_time_a_quarter():
     rule = Fallback(patience=10)
-    rule.learn(1.0, 2)
-    assert [rule.learn(0.9, 2) for _ in range(5)] == [False] * 4 + [True]
+    rule.observe_gap(1.0, 2)
+    assert [rule.observe_gap(0.9, 2) for _ in range(5)] == [False] * 4 + [True]
     assert rule.calm
-    assert not any(rule.learn(0.6, 2) for _ in range(50))
-    assert rule.learn(0.5, 2)
+    assert not any(rule.observe_gap(0.6, 2) for _ in range(50))
+    assert rule.observe_gap(0.5, 2)
     assert not rule.calm
     assert [rule.learn(0.4, 2) for _ in range(5)] == [False] * 4 + [True]
     assert not rule.learn(0.2, 2)
@@ -52,10 +52,10 @@ def test_proved_steps_are_played_until_the_gap_is_half_and_the_next_time_a_quart
 def test_a_fallback_made_from_its_state_decides_the_same():
     one, two = Fallback(patience=6), Fallback(patience=6)
     for gap in (1.0, 0.9, 0.9):
-        one.learn(gap, 2)
+        one.observe_gap(gap, 2)
     two.restore(one.state())
     for gap in (0.9, 0.8, 0.4, 0.4, 0.4, 0.4, 0.1):
-        assert one.learn(gap, 2) == two.learn(gap, 2)
+        assert one.observe_gap(gap, 2) == two.observe_gap(gap, 2)
         assert one.calm == two.calm
 
 
@@ -102,8 +102,8 @@ def test_agents_change_the_rule_together_and_as_in_sequential_play(monkeypatch):
 
     def watched(contract, dynamics, routes):
         made = follow(contract, dynamics, routes)
-        inner = made.follow
-        made.follow = lambda rule: (turned.append((contract.me, rule.rule)), inner(rule))[1]
+        inner = made.switch_rule
+        made.switch_rule = lambda rule: (turned.append((contract.me, rule.rule)), inner(rule))[1]
         return made
 
     monkeypatch.setattr(protocol, "taker", watched)
@@ -147,7 +147,7 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
                 # them keep one price per pair of agents. Creating an agent with the price update rule "padr"
                 # selects this.
                 takers[i] = taker(c, Dynamics("padr"))
-                takers[i].follow(Dynamics("fast"))
+                takers[i].switch_rule(Dynamics("fast"))
         late = 0
         for k, step in enumerate(itertools.islice(play(takers), 300)):
             off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
@@ -165,7 +165,7 @@ def test_the_prices_of_the_pairs_add_up_to_the_offsets():
         total = math.fsum(prices.announced.values())
         assert abs(total) <= 1e-14
         for i in members:
-            up_next, down_next, up_last, down_last = prices.quoted(i)
+            up_next, down_next, up_last, down_last = prices.group_quote_prices(i)
             assert min(up_next, down_next, up_last, down_last) == 0.0
             assert up_next - down_next - up_last + down_last == pytest.approx(prices.announced[i], abs=1e-14)
         demands = {i: 1.0 + 0.3 * n + 0.1 * k for n, i in enumerate(members)}
@@ -179,5 +179,5 @@ def test_an_agent_that_deviates_changes_the_rule_with_the_others():
     contracts = instances.corn()
     honest = taker(contracts["a1"], Dynamics("fast"))
     bent = DeviatingTaker(honest, bundled.Exaggerate(2.0))
-    bent.follow(Dynamics("fast").calm)
+    bent.switch_rule(Dynamics("fast").fallback_settings)
     assert honest.dynamics.rule == bent.dynamics.rule == "proved"

@@ -29,7 +29,7 @@ def test_stored_totals_equal_a_fresh_sum_after_quotes_are_replaced(seed):
 
     link = LinkConstraint("l", 3.0, {i: rng.uniform(0.1, 9.0) for i in "abcd"}, corners=bool(seed % 2))
     plain = {i: quote() for i in link.members}
-    summed = SummedTable.of(partial(terms, link), plain)
+    summed = SummedTable.wrap(partial(terms, link), plain)
     for agent in "abacd":
         plain = {**plain, agent: quote()}
         summed = with_quote(summed, agent, plain[agent])

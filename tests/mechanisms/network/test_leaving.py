@@ -246,11 +246,11 @@ def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(na
     parts, made = scenario.parts("test"), []
     contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.protocol, seed=seed, faults={**STORM, "seed": seed})
+    net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
     for k, i in enumerate(gone):
         net.run_until(lambda k=k: min(a.result is None and a.round for a in net.agents.values()) > 20 - 8 * k)
-        ledger.leaves(i)
+        ledger.release_share(i)
         net.leave(i)
         net.advance(0.3)
         net.kill(sorted(net.agents)[seed], 0.4)  # crash and restart one of the remaining agents
@@ -271,10 +271,10 @@ class Keeps(CapacityInUse):
     restarts.
     """
 
-    def _use(self, agent, stamp, amount):
+    def _record_usage(self, agent, stamp, amount):
         living = self._agents()
         if agent != "a3" or agent not in living or not living[agent].epoch:
-            super()._use(agent, stamp, amount)
+            super()._record_usage(agent, stamp, amount)
 
 
 def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
@@ -282,7 +282,7 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
     contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     made = []
     ledger = Keeps(contracts, lambda: made[0].agents if made else {})
-    made.append(Network(scenario.parts("test"), ledger.protocol, seed=1))
+    made.append(Network(scenario.parts("test"), ledger.monitored_protocol, seed=1))
     net = made[0]
     net.run_until(lambda: min(agent.round for agent in net.agents.values()) > 20)
     # Make one agent lose its state. All agents then restart from the initial prices, so their shares change.
@@ -295,11 +295,11 @@ def test_whoever_is_stranded_uses_nothing_any_more():
     parts, made = scenario.parts("test"), []
     contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})
-    made.append(Network(parts, ledger.protocol, seed=2))
+    made.append(Network(parts, ledger.monitored_protocol, seed=2))
     net = made[0]
     net.run_until(lambda: min(ledger.amounts.values()) > 0.0)
     for i in ("a1", "a2", "a3", "a4"):
-        ledger.leaves(i)
+        ledger.release_share(i)
         net.leave(i)
     net.run()
     assert "used by a5 alone" in net.agents["a5"].conversation.stranded

@@ -182,7 +182,7 @@ def test_the_path_survives_storm_and_crash_and_no_capacity_is_exceeded_meanwhile
     ledger = CapacityInUse(
         {i: own_of(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
     )
-    net = Network(parts, ledger.protocol, seed=3, faults={**STORM, "seed": 3})
+    net = Network(parts, ledger.monitored_protocol, seed=3, faults={**STORM, "seed": 3})
     made.append(net)
     net.advance(1.5)
     net.kill("film-1", 0.4)

@@ -88,25 +88,25 @@ def summary(price, value, excess=1.0):
 
 def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     path = LinkPath()
-    first = path.move(summary(1.0, 10.0))["l"]
+    first = path.choose_next_prices(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
-    tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
+    tried = [path.choose_next_prices(summary(first, 11.0))["l"] for _ in range(6)]
     # After a Newton step is rejected, the next one must be shorter. The solver first achieves this by raising
     # its estimate of how strongly agents react to prices when their demand is at a bound. After further
     # rejections the solver doubles the Hessian, which halves the step.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
     # A price that lowers the dual function is accepted, and the next step starts from it.
-    assert path.move(summary(tried[-1], 9.0))["l"] > tried[-1]
+    assert path.choose_next_prices(summary(tried[-1], 9.0))["l"] > tried[-1]
 
 
 def test_a_path_made_from_its_state_goes_on_with_the_same_bits():
     one, two = LinkPath(), LinkPath()
-    one.move(summary(1.0, 10.0))
-    one.move(summary(1.5, 12.0))
+    one.choose_next_prices(summary(1.0, 10.0))
+    one.choose_next_prices(summary(1.5, 12.0))
     two.restore(one.state())
     for value in (9.9, 9.8, 9.8):
-        assert one.move(summary(1.2, value)) == two.move(summary(1.2, value))
+        assert one.choose_next_prices(summary(1.2, value)) == two.choose_next_prices(summary(1.2, value))
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
@@ -191,7 +191,7 @@ def test_the_path_survives_storm_and_crash_and_no_capacity_is_exceeded_meanwhile
     ledger = CapacityInUse(
         {i: own_of(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
     )
-    net = Network(parts, ledger.protocol, seed=3, faults={**STORM, "seed": 3})
+    net = Network(parts, ledger.monitored_protocol, seed=3, faults={**STORM, "seed": 3})
     made.append(net)
     net.advance(1.5)
     net.kill(victim, 0.4)

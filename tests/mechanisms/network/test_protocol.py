@@ -94,7 +94,7 @@ def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, 
     parts = scenario.parts("test")
     made = []
     ledger = CapacityInUse(contracts_of(scenario), lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.protocol, seed=seed, faults={**STORM, "seed": seed})
+    net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
     victims = sorted(parts)
     net.advance(1.5)
@@ -113,8 +113,8 @@ class Late(CapacityInUse):
     already increasing theirs.
     """
 
-    def _use(self, agent, stamp, amount):
-        super()._use(
+    def _record_usage(self, agent, stamp, amount):
+        super()._record_usage(
             agent, stamp, max(amount, self.amounts[agent]) if agent == "a1" and stamp % 2 else amount
         )
 
@@ -123,7 +123,7 @@ def test_an_agent_that_makes_room_too_late_is_seen():
     parts = loaded("network-corn-5", *TWELVE).parts("test")
     made = []
     ledger = Late(contracts_of(loaded("network-corn-5", *TWELVE)), lambda: made[0].agents if made else {})
-    made.append(Network(parts, ledger.protocol, seed=1))
+    made.append(Network(parts, ledger.monitored_protocol, seed=1))
     made[0].run()
     assert ledger.over > 0
     assert ledger.fullest > 1.0 + 1e-6
@@ -145,7 +145,7 @@ def test_an_agent_that_forgets_makes_everybody_start_again_within_the_capacities
     parts = scenario.parts("test")
     made = []
     ledger = CapacityInUse(contracts_of(scenario), lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.protocol, seed=5)
+    net = Network(parts, ledger.monitored_protocol, seed=5)
     made.append(net)
     net.advance(1.0)
     net.kill("t4", 0.5, forget=True)
@@ -342,4 +342,4 @@ def test_an_entry_is_told_once_and_not_back_to_who_told_it():
     found = stop.value.value
     assert found.tables == {"l": {"a": (1.0, 2.0), "b": (3.0, 4.0), "c": (6.0, 7.0)}}
     assert found.missing == {}
-    assert found.deepest == 2
+    assert found.last_round_with_news == 2

@@ -174,7 +174,7 @@ def test_what_is_in_use_holds_every_capacity_though_best_responses_do_not_conver
     parts, made = load_scenario(name, chosen).parts("test"), []
     contracts = {i: own_of(p).contract for i, p in parts.items()}
     ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.protocol, seed=2, faults={**STORM, "seed": 2})
+    net = Network(parts, ledger.monitored_protocol, seed=2, faults={**STORM, "seed": 2})
     made.append(net)
     net.advance(1.0)
     net.kill(min(parts), 0.4)

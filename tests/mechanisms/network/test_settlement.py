@@ -163,7 +163,7 @@ def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
         for step in steps
     ]
     error = 0.1 * max(r.allocation for r in results.values())
-    assert all(claim.holds(steps[-3].gap, error) for claim in steps[-3].claims.values())
+    assert all(claim.proves_accuracy(steps[-3].gap, error) for claim in steps[-3].claims.values())
     assert lost[-3] > UNSETTLED >= lost[-2]
     assert imbalance(results) <= 1e-10
 

@@ -52,7 +52,7 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
     """
     config, bids = network.config, {}
     for i, own in inputs.items():
-        pool, fallback = network.pool(i, own), config.fallback_of(i)
+        pool, fallback = network.pool(i, own), config.fallback_share_of(i)
         number = int(START // config.interval) + later
         past = (lambda n, i=i: limit_of(i, n)) if limit_of else lambda n: (0.0,) * config.size
         bids[i] = pool.prepare(
@@ -60,7 +60,7 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
         )
         if memory is not None:
             memory[i] = bids[i].memory
-    pooled = add(Terms(config.fallback_of(i)) for i in inputs).sums
+    pooled = add(Terms(config.fallback_share_of(i)) for i in inputs).sums
     roll = RollCall(len(inputs), pooled, add(bid.terms for bid in bids.values()))
     near = {i: tuple(j for j in config.neighbours[i] if j in inputs) for i in sorted(inputs)}
 

@@ -42,7 +42,7 @@ class ProportionalPool(Pool):
             raise InputError(f"got {update}; expected a whole weight")
         return values
 
-    def prepare(self, checked, occasion):
+    def create_mechanism_run(self, checked, occasion):
         return ProportionalBid(checked, occasion.fallback)
 
 
@@ -51,13 +51,13 @@ class ProportionalBid(Bid):
         self.values, self.fallback = values, fallback
         self.terms, self.fingerprint = Terms((values["weight"],)), repr(values)
 
-    def play(self, config, roll):
+    def run_protocol(self, config, roll):
         yield Say(kind="play")
         share = [amount * self.values["weight"] / roll.totals.sums[0] for amount in roll.pool]
         steps = [int(x / CONFIG.step) + k * self.values["extra"] for k, x in enumerate(share)]
         return Proposal(tuple(steps), (1.0,) * len(share), sum(share) - sum(self.fallback))
 
-    def judge(self, roll, totals):
+    def verify_outcome(self, roll, totals):
         return Verdict()
 
 

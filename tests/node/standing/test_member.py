@@ -361,4 +361,4 @@ def test_invalid_terms_name_the_key(changes, message):
 
 def test_decimal_amounts_are_whole_steps():
     config = replace(CONFIG, step=0.1, capacity=(0.3, 2.1), fallback=dict.fromkeys("abc", (0.1, 0.7)))
-    assert all(config.amount_of(config.count_steps(k / 10)) == k / 10 for k in range(1000))
+    assert all(config.steps_to_amount(config.count_steps(k / 10)) == k / 10 for k in range(1000))

@@ -39,7 +39,7 @@ def needs(method, rule, replacement, guarantee="capacity"):
     return register
 
 
-@needs(Limits.build_steps, "start + guard", "start")
+@needs(Limits.build_schedule_steps, "start + guard", "start")
 def buyers_clock_is_ahead(street):
     street.sites["c"].skew = 0.5
     street.run_until(1005)
@@ -111,7 +111,7 @@ def acknowledgement_from_an_earlier_process_has_the_same_revision(street):
     street.call_at(1010.5, lambda: site.member.acknowledge(old.id))
 
 
-@needs(VirtualDevice.receive, "schedule.revision > self.schedule.revision", "True")
+@needs(VirtualDevice.adopt_schedule, "schedule.revision > self.schedule.revision", "True")
 def old_schedule_arrives_after_the_vote(street):
     street.delays["a", "schedule"] = (0.01, 7.0)
     street.run_until(999)
@@ -132,7 +132,7 @@ def sellers_disk_is_full(street):
     street.call_at(1005, lambda: street.restart("a"))
 
 
-@needs(Account.conclude, "error is not None and", "False and", "finality")
+@needs(Account.store_outcome, "error is not None and", "False and", "finality")
 def disk_fills_up_during_the_vote(street):
     street.broker.run(lambda: street.entry("c", 101), 100)
     street.sites["c"].disk_full = True
@@ -145,13 +145,13 @@ def seller_restarts_with_a_wrong_clock_after_the_vote(street):
     street.restart("a")
 
 
-@needs(Member._enter, "existing and existing.id is not None", "False", "agreement")
+@needs(Member._try_join_decision, "existing and existing.id is not None", "False", "agreement")
 def seller_restarts_without_knowing_the_outcome(street):
     street.withhold_outcome("a")
     street.call_at(1005, lambda: street.restart("a"))
 
 
-@needs(Limits.limit_of, "number in self.blocked", "False")
+@needs(Limits.limit_in_interval, "number in self.blocked", "False")
 def seller_loses_its_ledger(street):
     street.run_until(1005)
     lost = street.entry("a", 101)
@@ -171,7 +171,7 @@ def fallback_share_moves_while_the_giver_is_down(street):
 
 
 @needs(Ballot._decide, " and config.describe_excess(claims.sums) is None", "")
-@needs(Account.begin, "cap_fallback", "set_fallback")
+@needs(Account.apply_config, "cap_fallback", "set_fallback")
 def only_the_taker_has_the_new_file(street):
     street.reload("c", replace(CONFIG, fallback=MOVED))
 
@@ -201,7 +201,7 @@ def taker_gets_an_outdated_file_after_a_newcomer_took_the_share(street):
     street.reload("c", replace(CONFIG, fallback=MOVED))
 
 
-@needs(CatchUp._find, " and decision.id == name", "", "agreement")
+@needs(CatchUp._find_decision, " and decision.id == name", "", "agreement")
 def others_decide_again_without_a_member_that_had_prepared(street):
     for name in "bc":
         street.sites[name].write_delay = 0.5
@@ -209,7 +209,7 @@ def others_decide_again_without_a_member_that_had_prepared(street):
     street.restart("a")
 
 
-@needs(Member._enter, "account.recall(number)", "pass")
+@needs(Member._try_join_decision, "account.recall(number)", "pass")
 def all_clocks_are_set_back(street):
     street.run_until(1005)
     # The isolated member c keeps decision 101 in its schedule, while a and b replace it with later decisions.
@@ -217,7 +217,7 @@ def all_clocks_are_set_back(street):
     street.run_until(1055)
     for site in street.sites.values():
         site.skew = -70.0
-        site.device.check_clock()
+        site.device.apply_current_limit()
     # The loop above set the clocks back one at a time, so they briefly disagreed. Discard any peak load that
     # was recorded during that time.
     street.peak = street.load
